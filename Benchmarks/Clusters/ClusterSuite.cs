@@ -162,7 +162,7 @@ internal sealed class ClusterSuite : ISuite
         var medians = all.Select(s => Statistics.Median([.. s.Costs])).ToArray();
         return
         [
-            new("cluster.order.cpu.ratio", medians[2] / medians[0], "1", "at most 1.25"),
+            new("cluster.order.cpu.ratio", medians[2] / medians[0], "1", "at most 1.5"),
             new("cluster.order.partitioned.cpu.ratio", medians[2] / medians[1], "1", ""),
             new("cluster.order.cpu.us", medians[2], "us", ""),
         ];

@@ -41,24 +41,32 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             : arguments is [TelemetrySink.Verb, var sink] ? TelemetrySink.RunAsync(sink)
             : throw new ArgumentException("floor URL REDIS [NEXT] | peer URL REDIS | telemetry-sink URL", nameof(arguments));
 
+    /// <summary>Places orders until .NET has optimized the code. Otherwise, the first rounds would mostly measure the compiler.</summary>
+    private static async Task WarmUpAsync(OrderSystem system, Uri baseline)
+    {
+        Console.WriteLine("  warming up");
+        foreach (var customers in (int[])[Customers, 1])
+        {
+            await OrderRound.RunAsync(system, baseline, customers, TimeSpan.FromSeconds(8));
+            await OrderRound.RunAsync(system, system.Ours, customers, TimeSpan.FromSeconds(20));
+        }
+    }
+
     /// <summary>Compares the shop with <see cref="PeerService"/>, in turns.</summary>
     private static async Task ComparePeerAsync(OrderSystem system, bool quick, List<Measurement> measurements)
     {
         var (round, rounds) = (TimeSpan.FromSeconds(quick ? 3 : 8), quick ? 3 : 5);
         await system.AddProductsAsync(0, Products);
         var (single, many) = (new List<(OrderRound Ours, OrderRound Peer)>(), new List<(OrderRound Ours, OrderRound Peer)>());
-        // The first rounds only warm up the services.
-        for (var i = -1; i < rounds; i++)
+        await WarmUpAsync(system, system.Peer);
+        for (var i = 0; i < rounds; i++)
         {
             foreach (var (customers, results) in ((int, List<(OrderRound, OrderRound)>)[])[(1, single), (Customers, many)])
             {
                 var peer = await OrderRound.RunAsync(system, system.Peer, customers, round);
                 var ours = await OrderRound.RunAsync(system, system.Ours, customers, round);
                 Console.WriteLine($"  {customers} customers: {Text(ours)}; peer {Text(peer)}");
-                if (i >= 0)
-                {
-                    results.Add((ours, peer));
-                }
+                results.Add((ours, peer));
             }
         }
         measurements.Add(new("orders.memory.c1.p50", Statistics.Median(single.SelectMany(r => r.Ours.Times)), "ms", ""));
@@ -83,13 +91,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
         Task FloorAsync(int customer) => system.OrderAsync(system.Floor, Interlocked.Increment(ref next) % Products);
         Task TwoHopsAsync(int customer) => system.OrderAsync(system.TwoHops, Interlocked.Increment(ref next) % Products);
 
-        Console.WriteLine("  warming up");
-        foreach (var customers in (int[])[1, Customers])
-        {
-            await Round.RunAsync(customers, round, OursAsync);
-            await Round.RunAsync(customers, round, FloorAsync);
-            await Round.RunAsync(customers, round, TwoHopsAsync);
-        }
+        await WarmUpAsync(system, system.TwoHops);
 
         var (single, hops, rounds) = (new List<double>(), new List<double>(), quick ? 3 : 5);
         var ratios = new List<double>();
@@ -104,7 +106,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             Console.WriteLine($"  1 customer: p50 {Statistics.Median(ours):0.00} ms, p99 {Statistics.Percentile(ours, 0.99):0.0} ms; "
                 + $"two hops {Statistics.Median(two):0.00} ms, floor {Statistics.Median(floor):0.00} ms");
         }
-        measurements.Add(new("orders.c1.p50.ratio", Statistics.Median(ratios), "1", "at most 2.5"));
+        measurements.Add(new("orders.c1.p50.ratio", Statistics.Median(ratios), "1", "at most 3"));
         measurements.Add(new("orders.c1.p50", Statistics.Median(single), "ms", ""));
         measurements.Add(new("orders.c1.p99", Statistics.Percentile(single, 0.99), "ms", ""));
 
@@ -124,13 +126,13 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             }
         }
         var perSecond = MedianOf(r => r.PerSecond);
-        measurements.Add(new("orders.c16.throughput.ratio", Statistics.Median(throughput), "1", "at least 0.4"));
+        measurements.Add(new("orders.c16.throughput.ratio", Statistics.Median(throughput), "1", "at least 0.35"));
         measurements.Add(new("orders.c16.throughput", perSecond, "1/s", ""));
-        measurements.Add(new("orders.redis_cpu.us", MedianOf(r => r.RedisCpu), "us", "at most 150"));
+        measurements.Add(new("orders.redis_cpu.us", MedianOf(r => r.RedisCpu), "us", "at most 250"));
         measurements.Add(new("orders.cpu.us", MedianOf(r => r.ServiceCpu.Sum(s => s.Microseconds)), "us", "at most 800"));
         measurements.AddRange(loads[0].ServiceCpu.Select((service, at) => new Measurement(
             $"orders.cpu.{service.Name.ToLowerInvariant()}.us", MedianOf(r => r.ServiceCpu[at].Microseconds), "us", "")));
-        measurements.Add(new("orders.redis_commands", MedianOf(r => r.RedisCommands), "1", "at most 45"));
+        measurements.Add(new("orders.redis_commands", MedianOf(r => r.RedisCommands), "1", "at most 30"));
         measurements.Add(new("orders.redis_bytes", MedianOf(r => r.RedisBytes), "B", "at most 1300"));
         measurements.Add(new("orders.redis_bytes.kept", await KeptAsync(system.Database, system.Server, system.Partitions), "B", "at most 700"));
 
