@@ -10,8 +10,8 @@ namespace AspireRedis.Notifications;
 /// Implements the consumer group <c>mailers</c>. After a crash, an email may be sent twice, but with the same Message-ID.
 /// </summary>
 internal sealed class MailHandler(
-    MimeMessageFactory factory, IMailTransport transport, RedisDeployment redis, ShopPartitions partitions, TimeProvider clock,
-    ILogger<MailHandler> logger) : IStreamHandler<EmailRequested>
+    MimeMessageFactory factory, IMailTransport transport, RedisDeployment redis, DurableWriter writer, ShopPartitions partitions,
+    TimeProvider clock, ILogger<MailHandler> logger) : IStreamHandler<EmailRequested>
 {
     public const string SourceName = "AspireRedis.Notifications";
 
@@ -57,8 +57,9 @@ internal sealed class MailHandler(
             {
                 // Uses a single script to update the order and to acknowledge the event. With two scripts, a failover could lose the update
                 // but keep the acknowledgement.
-                await redis.EvaluateAsync(s_noteMailed, [message.Topic.Key, order],
-                    [message.Group, message.EntryId, message.EventId, mailedAt], cancellationToken);
+                await writer.WriteBatchedAsync(s_noteMailed, [message.Topic.Key, order],
+                    [message.Group, message.EntryId, message.IsDurable ? "" : message.EventId, mailedAt], Durability.Memory,
+                    cancellationToken);
                 return HandlerResult.Acknowledged;
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)

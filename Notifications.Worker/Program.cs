@@ -16,7 +16,8 @@ var partitions = builder.AddShopPartitions();
 
 builder.Services.AddOptions<MailOptions>().BindConfiguration("Mail").ValidateDataAnnotations().ValidateOnStart();
 builder.Services.AddSingleton<MimeMessageFactory>();
-if (string.IsNullOrWhiteSpace(builder.Configuration["Mail:Smtp:Host"]))
+var writesFiles = string.IsNullOrWhiteSpace(builder.Configuration["Mail:Smtp:Host"]);
+if (writesFiles)
 {
     builder.Services.AddSingleton<IMailTransport, PickupFolder>();
 }
@@ -30,6 +31,8 @@ builder.Services.AddConsumerGroup<EmailRequested, MailHandler>(partitions.Email,
     options.Durability = provider.GetRequiredService<IOptions<MailOptions>>().Value.Durability;
     // If the mail server is unavailable, the group retries for more than an hour.
     options.MaxDeliveries = 30;
+    // Mail servers accept only a few connections from each client.
+    options.MaxConcurrency = writesFiles ? 32 : 8;
     options.BindConsumer(provider);
 });
 builder.Services.AddStreamRetention(partitions.Email, (options, provider) => options.BindRetention(provider));

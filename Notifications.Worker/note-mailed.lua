@@ -1,6 +1,16 @@
--- Stores in an order when its email was sent, and acknowledges the email request. KEYS: stream of email requests, order. ARGV: group, entry
--- ID, event ID, time in ms. Returns 1, or 0 if the order already contains the time or has been deleted.
+-- Stores in orders when their emails were sent, and acknowledges the email requests.
+-- KEYS for each email: stream of email requests, order.
+-- ARGV for each email: consumer group (the same for all), entry ID, event ID ('' if the event is durable), time in ms.
 --@include event-entry
-local noted = redis.call('HEXISTS', KEYS[2], 'placed_at') == 1 and redis.call('HSETNX', KEYS[2], 'mailed_at', ARGV[4]) or 0
-acknowledge(KEYS[1], ARGV[1], ARGV[2], ARGV[3])
-return noted
+local handled = {}
+for i = 1, #KEYS / 2 do
+  local stream, order = KEYS[2 * i - 1], KEYS[2 * i]
+  local entry, event_id, time = unpack(ARGV, 4 * i - 2, 4 * i)
+  -- Without this check, the write would recreate a deleted order.
+  if redis.call('HEXISTS', order, 'placed_at') == 1 then redis.call('HSETNX', order, 'mailed_at', time) end
+  if may_acknowledge(stream, entry, event_id) then
+    handled[stream] = handled[stream] or {}
+    table.insert(handled[stream], entry)
+  end
+end
+for stream, entries in pairs(handled) do redis.call('XACK', stream, ARGV[1], unpack(entries)) end

@@ -28,7 +28,7 @@ internal sealed class OrderKeys(ShopPartitions partitions)
     /// <summary>Returns the key that marks an order as closed, so that it can never be placed.</summary>
     public RedisKey Closed(string orderId) => $"{partitions.OrderHashOf(orderId)}:closed";
 
-    /// <summary>Returns the key of the sorted set with unsettled orders, ordered by the time of their last check.</summary>
+    /// <summary>Returns the key of the sorted set with orders in status <c>placed</c>, ordered by the time of their last check.</summary>
     public RedisKey Unsettled(int partition) => ShopPartitions.KeyIn("orders:unsettled", partitions.Orders, partition);
 
     /// <summary>Returns the key of the stream with the IDs of settled orders, from which old orders are deleted.</summary>

@@ -119,7 +119,8 @@ internal sealed class OrderStore(
     {
         using var timeout = producer.PrepareSchedule(
             keys.PaymentResult, new PaymentResult(orderId), options.Value.PaymentTimeout, $"{orderId}-timeout");
-        await redis.EvaluateAsync(s_awaitPayment, [keys.Order(orderId), .. timeout.Keys], timeout.Arguments, cancellationToken);
+        await redis.EvaluateAsync(s_awaitPayment, [keys.Order(orderId), keys.Unsettled(keys.PartitionOf(orderId)), .. timeout.Keys],
+            [orderId, .. timeout.Arguments], cancellationToken);
     }
 
     /// <summary>
@@ -145,9 +146,11 @@ internal sealed class OrderStore(
             || await ClaimDeclineMailAsync(order, cancellationToken)
             ? producer.PrepareAppend(keys.Email, order.ToMail(), $"{order.OrderId}-{status}") : null;
         var partition = keys.PartitionOf(order.OrderId);
+        // There is no need to wait for the replicas. If a failover loses this write, it also loses the acknowledgement, so the event is
+        // handled again. The mailer sends the email only after the replicas have the request.
         var result = await inbox.CommitAsync(
             cause, s_settle, [keys.Order(order.OrderId), keys.Unsettled(partition), keys.Settled(partition)],
-            [status, order.OrderId], append is null ? [] : [append], options.Value.Durability, cancellationToken);
+            [status, order.OrderId], append is null ? [] : [append], Durability.Memory, cancellationToken);
         return result.IsFirst && (int)result.Value == 1;
     }
 

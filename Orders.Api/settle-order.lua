@@ -2,16 +2,17 @@
 -- had already been settled. A cancelled or rejected order can still be refunded.
 --@include inbox
 return inbox(function(keys, args)
-  local status, cancelling = unpack(redis.call('HMGET', keys[1], 'status', 'cancelling'))
-  -- After this error, the event is delivered again, so the payment is not lost. Once the order is cancelled, the payment is refunded.
-  if args[1] == 'confirmed' and (cancelling or status == 'rejected') then error('The order is being cancelled.') end
-  redis.call('ZREM', keys[2], args[2])
-  -- Only an unsettled order can be settled, so an event that was published twice has no effect the second time. The inbox therefore does
-  -- not need to record the event.
-  local is_refund = args[1] == 'refunded' and (status == 'cancelled' or status == 'rejected')
-  if status ~= 'placed' and status ~= 'awaitingPayment' and not is_refund then return 0, false, false end
+  local is_refund = false
+  -- The unsettled orders all have the status 'placed', so only other orders need a check.
+  if redis.call('ZREM', keys[2], args[2]) == 0 then
+    local status, cancelling = unpack(redis.call('HMGET', keys[1], 'status', 'cancelling'))
+    -- After this error, the event is delivered again, so the payment is not lost. Once the order is cancelled, the payment is refunded.
+    if args[1] == 'confirmed' and (cancelling or status == 'rejected') then error('The order is being cancelled.') end
+    -- An event that was published twice has no effect the second time. The inbox therefore does not need to record the event.
+    is_refund = args[1] == 'refunded' and (status == 'cancelled' or status == 'rejected')
+    if status ~= 'placed' and status ~= 'awaitingPayment' and not is_refund then return 0, false end
+  end
   local entry = redis.call('XADD', keys[3], '*', 'id', args[2])
   redis.call('HSET', keys[1], 'status', args[1], is_refund and 'refunded_at' or 'settled_at', string.match(entry, '^%d+'))
-  redis.call('HDEL', keys[1], 'entry')
-  return 1, true, false
-end)
+  return 1
+end, false)

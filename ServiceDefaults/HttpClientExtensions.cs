@@ -35,6 +35,8 @@ public static class HttpClientExtensions
         builder.Services.AddServiceDiscovery();
         builder.Services.ConfigureHttpClientDefaults(http =>
         {
+            // Traces already record each request.
+            http.RemoveAllLoggers();
             // The address of a container that was just stopped does not respond at all.
             http.UseSocketsHttpHandler(static (handler, _) => handler.ConnectTimeout = TimeSpan.FromSeconds(2));
             http.AddResilienceHandler("request", static request =>

@@ -53,7 +53,7 @@ public static class ShopRedisUsers
             .. s_connected,
             // Products and their reservations.
             "(~product:* ~products:* ~reservation_deadlines ~reservation_deadlines:* +exists +get +set +del +hget +hmget +hset +hsetnx +hexists"
-                + " +hincrby +hdel +pexpire +zadd +zrem +zrange +zrangebylex +zrangebyscore)",
+                + " +hincrby +hdel +pexpire +pttl +zadd +zrem +zrange +zrangebylex +zrangebyscore)",
             Leases("~inventory_lock:* ~partition_lock:events:order-placed:sales:*"),
             RateLimits,
             // The consumer group that counts sales.

@@ -7,11 +7,10 @@ if redis.call('EXISTS', KEYS[1]) == 0 then
   return 'nothing'
 end
 if not fencing_accepts(KEYS[1], ARGV[1]) then return 'stale' end
-local quantity, counted, returned = unpack(redis.call('HMGET', KEYS[2], 'quantity', 'counted', 'returned'))
-if not quantity and ARGV[4] and not returned then
-  -- A reservation expires only after its items have been counted as sold.
-  quantity, counted = ARGV[4], '1'
-end
+local quantity, returned = unpack(redis.call('HMGET', KEYS[2], 'quantity', 'returned'))
+-- If the reservation has an expiry or has expired, count-sales.lua has already counted its items as sold.
+local counted = redis.call('PTTL', KEYS[2]) ~= -1
+if not returned then quantity = quantity or ARGV[4] end
 -- Marks the reservation as returned. This rejects delayed attempts to reserve the items, and makes it safe to repeat this script.
 redis.call('DEL', KEYS[2])
 redis.call('HSET', KEYS[2], 'returned', 1)

@@ -4,7 +4,7 @@
 -- the stock. Returns the outcome and the price for each line. The outcome is taken, free (the items can be reserved), differs, ended,
 -- unknown, repriced, short or stale.
 local time = redis.call('TIME')
-local deadline = time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2]
+local deadline = string.format('%d', time[1] * 1000 + math.floor(time[2] / 1000) + ARGV[2])
 local result, free = {}, {}
 for i = 2, #KEYS, 2 do
   local sku, quantity, expected, token = unpack(ARGV, 2 * i - 1, 2 * i + 2)
@@ -22,7 +22,7 @@ for i = 2, #KEYS, 2 do
   elseif expected ~= '' and expected ~= price then outcome = 'repriced'
   elseif on_hand - reserved < tonumber(quantity) then outcome = 'short'
   elseif token ~= '' then
-    if token == 'own' then token = fencing_token(i / 2) end
+    if token == 'own' then token = fencing_token(i / 2, time) end
     -- Performs the same check as fencing_accepts in fencing.lua, but with fewer commands.
     if tonumber(token) < tonumber(fence or '0') then outcome = 'stale' end
     free[#free + 1] = function()

@@ -12,14 +12,14 @@ namespace AspireRedis.Inventory.Sales;
 internal sealed class SalesProjection(
     DurableWriter writer, ProductKeys keys, IOptions<ReservationOptions> options) : IStreamHandler<OrderPlaced>
 {
-    private static readonly RedisScript s_count = RedisScript.Load<SalesProjection>("count-sale", repeatable: true);
+    private static readonly RedisScript s_count = RedisScript.Load<SalesProjection>("count-sales", repeatable: true);
 
     public async Task<HandlerResult> HandleAsync(StreamMessage<OrderPlaced> message, CancellationToken cancellationToken)
     {
         var order = message.Value;
-        await Task.WhenAll(order.Lines.Select(line => writer.EvaluateAsync(s_count,
+        await Task.WhenAll(order.Lines.Select(line => writer.WriteBatchedAsync(s_count,
             [keys.Product(line.Sku), keys.Reservation(order.OrderId, line.Sku), keys.DeadlinesOf(line.Sku)],
-            [(long)options.Value.RetentionPeriod.TotalMilliseconds, ReservationStore.Member(order.OrderId, line.Sku)],
+            [line.Quantity, (long)options.Value.RetentionPeriod.TotalMilliseconds, ReservationStore.Member(order.OrderId, line.Sku)],
             options.Value.Durability, cancellationToken)));
         return HandlerResult.Handled;
     }

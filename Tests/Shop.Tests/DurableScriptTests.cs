@@ -24,7 +24,7 @@ public sealed class DurableScriptTests(RedisFixture redis) : IClassFixture<Redis
         ["index-product"] = (typeof(ProductStore), ["index"], ["mug"]),
         ["change-stock"] = (typeof(ProductStore), ["product", "delivery"], [1, 10, 1, 60_000]),
         ["take-items"] = (typeof(ReservationStore), ["deadlines", "product", "taken"], ["1", 60_000, "mug", 1, "", 1]),
-        ["count-sale"] = (typeof(SalesProjection), ["product", "sold", "deadlines"], [60_000, "1:mug"]),
+        ["count-sales"] = (typeof(SalesProjection), ["product", "sold", "deadlines"], [1, 60_000, "1:mug"]),
     };
 
     public static TheoryData<string> Names => [.. s_scripts.Keys];

@@ -1,5 +1,6 @@
 using AspireRedis.Coordination;
 using AspireRedis.Inventory.Reservations;
+using AspireRedis.Inventory.Sales;
 using AspireRedis.Orders;
 using AspireRedis.Testing;
 using StackExchange.Redis;
@@ -34,6 +35,31 @@ public sealed class ShopScriptTests(RedisFixture redis) : IClassFixture<RedisFix
 
         Assert.Equal(isPlaced, await database.KeyExistsAsync(Key("order")));
         Assert.Equal(isPlaced, await database.KeyTypeAsync(Key("events")) == RedisType.Stream);
+    }
+
+    [Fact]
+    public async Task Batch_counts_each_sale_once_and_skips_returned_items()
+    {
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var database = connection.GetDatabase();
+        await database.HashSetAsync("lamp", [new("on_hand", 10), new("reserved", 6)]);
+        await database.StringSetAsync("corrupt", "not a hash");
+        foreach (var order in (string[])["a", "b", "returned"])
+        {
+            await database.HashSetAsync($"lamp:{order}", "quantity", 2);
+        }
+        await database.ScriptEvaluateAsync(
+            RedisScript.Load<ReservationStore>("give-items-back").Text, ["lamp", "lamp:returned", "deadlines"], [1, "returned", 600_000]);
+
+        await Assert.ThrowsAsync<RedisServerException>(() => CountAsync("lamp:a", "corrupt:a"));
+        await CountAsync("lamp:a", "lamp:b", "lamp:a", "lamp:returned", "lamp:expired");
+        await CountAsync("lamp:b");
+
+        Assert.Equal([6, 0, 4], (await database.HashGetAsync("lamp", ["on_hand", "reserved", "sold"])).Select(value => (int)value));
+
+        Task CountAsync(params string[] reservations) => database.ScriptEvaluateAsync(RedisScript.Load<SalesProjection>("count-sales").Text,
+            [.. reservations.SelectMany(key => new RedisKey[] { key.Split(':')[0], key, "deadlines" })],
+            [.. reservations.SelectMany(key => new RedisValue[] { 2, 600_000, key })]);
     }
 
     [Fact]

@@ -26,6 +26,27 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
         return Task.CompletedTask;
     }
 
+    [Fact]
+    public async Task Batched_writes_share_commands_and_an_invalid_one_fails_alone()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_patient);
+        var script = RedisScript.Load<DurableWriterCases>("store-batch", repeatable: true);
+        var keys = Enumerable.Range(0, 300).Select(n => (RedisKey)$"{{batched-{n % 3}}}:{n}").ToArray();
+        await client.Database.StringSetAsync(keys[7], "not a hash");
+
+        var failures = await Task.WhenAll(keys.Select((key, n) => Record.ExceptionAsync(
+            () => writer.WriteBatchedAsync(script, [key], [n], Durability.Replica, CancellationToken.None))));
+
+        Assert.Same(Assert.IsType<RedisServerException>(failures[7]), Assert.Single(failures, failure => failure is not null));
+        var valid = Enumerable.Range(0, keys.Length).Where(n => n != 7).ToArray();
+        var stored = await Task.WhenAll(valid.Select(n => client.Database.HashGetAsync(keys[n], ["value", "batch"])));
+        Assert.Equal(valid, stored.Select(fields => (int)fields[0]));
+        Assert.InRange(stored.Max(fields => (int)fields[1]), 2, 64);
+        await Assert.ThrowsAsync<ArgumentException>("script", () => writer.WriteBatchedAsync(
+            RedisScript.Load<DurableWriterCases>("store-batch"), [keys[0]], [0], Durability.Replica, CancellationToken.None));
+    }
+
     [Theory]
     [InlineData(Durability.Memory)]
     [InlineData(Durability.Replica)]

@@ -16,7 +16,7 @@ internal sealed class ScriptClock(IDatabase database, TimedRateLimit limit, stri
 
     private readonly string _text = limit.Script.Text.Contains(Time, StringComparison.Ordinal)
         ? limit.Script.Text.Replace(Time, $"redis.call('MGET', '{Seconds}', '{Microseconds}')", StringComparison.Ordinal)
-            .Replace($"'PX', {Expiry}", $"'PX', 3600000 + {Expiry}", StringComparison.Ordinal)
+            .Replace($"'%d', {Expiry}", $"'%d', 3600000 + {Expiry}", StringComparison.Ordinal)
             .Replace($"redis.call('PEXPIRE', key, {Expiry}", $"redis.call('PEXPIRE', key, 3600000 + {Expiry}", StringComparison.Ordinal)
         : throw new InvalidOperationException("The script no longer contains the expected call that reads the clock.");
 
@@ -24,7 +24,10 @@ internal sealed class ScriptClock(IDatabase database, TimedRateLimit limit, stri
     {
         database.StringSet([new(Seconds, now / 1_000_000), new(Microseconds, now % 1_000_000)], flags: CommandFlags.FireAndForget);
         var reply = database.ScriptEvaluate(_text, [key], limit.Arguments(permits, last.IsNull ? RedisValue.EmptyString : last));
-        return new Answer((int)reply[0], (long)reply[1], (long)reply[2], (long)reply[3], (RedisValue)reply[4]);
+        var decision = TimedRateLimiter.DecisionOf(reply);
+        return new Answer(decision.IsPermitted ? 1 : decision.IsReserved ? 2 : 0, decision.Remaining,
+            (long)decision.RetryAfter.GetValueOrDefault().TotalMicroseconds, (long)decision.Reset!.Value.TotalMicroseconds,
+            decision.Ticket);
     }
 
     internal sealed record Answer(int Outcome, long Remaining, long RetryAfter, long Reset, RedisValue Ticket);

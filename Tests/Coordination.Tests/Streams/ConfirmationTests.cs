@@ -49,6 +49,8 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         await Eventually.TrueAsync(() => group.Received.Count == 1 + Events, "all events are handled");
         // Concurrent events share a script and a WAIT command.
         Assert.InRange(await client.CallsAsync("wait"), 1, 20);
+        Assert.InRange(await client.CallsAsync("xrange"), 1, Events / 4);
+        Assert.All(group.Received, message => Assert.True(message.IsDurable));
     }
 
     [Fact]
@@ -74,6 +76,33 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         Replica.Thaw();
 
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)] // The last event was appended again on the new primary, and got the same entry id.
+    public async Task Batch_that_was_partly_lost_is_checked_event_by_event(bool hasLast)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter();
+        var topic = Numbered.Topic($"durable-batch-{hasLast}");
+        var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
+            TimeProvider.System, NullLogger.Instance)
+        { Handlers = new SemaphoreSlim(1) };
+        await using var readFrom = await group.CommandsAsync(CancellationToken.None);
+        var batch = new InFlightEntries(TimeProvider.System).Add(
+            [.. Enumerable.Range(1, 3).Select(n => new StreamEntryReply($"1-{n}", [new("event_id", $"event-{n}")], 1))], readFrom);
+        await client.Database.StreamAddAsync(topic.Key, "event_id", "event-1", "1-1");
+        if (hasLast)
+        {
+            await client.Database.StreamAddAsync(topic.Key, "event_id", "event-3", "1-3");
+            await group.CloseAsync();
+        }
+        var confirmer = new EventConfirmer(group, writer);
+
+        var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, CancellationToken.None)));
+
+        Assert.Equal([true, false, hasLast], results);
     }
 
     [Fact]

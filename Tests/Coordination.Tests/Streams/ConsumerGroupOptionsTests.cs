@@ -19,6 +19,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         { "MaxConcurrency", o => o.MaxConcurrency = int.MaxValue },
         { "MaxDeliveries", o => o.MaxDeliveries = 0 },
         // XREADGROUP treats BLOCK 0 as infinite.
+        { "BatchDelay", o => o.BatchDelay = Timeout.InfiniteTimeSpan },
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.Zero },
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.MaxValue },
         { "MinIdle", o => o.MinIdle = TimeSpan.Zero },

@@ -37,6 +37,7 @@ public sealed class DurableWriter : IAsyncDisposable
     private readonly DurableWriterOptions _options;
     private readonly ConcurrentDictionary<RedisPrimary, CommitQueue> _queues = new();
     private readonly ConcurrentDictionary<RedisPrimary, IStandbyAcknowledger> _standbys = new();
+    private readonly ConcurrentDictionary<(string Script, Durability Level, int Keys, int Arguments), ScriptGroup> _batches = new();
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationToken _stopped;
 
@@ -100,6 +101,40 @@ public sealed class DurableWriter : IAsyncDisposable
         {
             primary.Route?.RecordDelay(span, start);
         }
+    }
+
+    /// <summary>
+    /// Combines concurrent calls of the same script into one command, and waits until the write has reached the requested durability. Each
+    /// call waits about 5 ms for other calls, so use this method for background work, such as event handlers.
+    /// </summary>
+    /// <remarks>
+    /// The script receives the keys and arguments of up to 64 calls, one call after another. In a Redis Cluster, only calls for the same
+    /// slot are combined. If the script fails, each call is retried separately, so that one invalid call does not make the others fail.
+    /// </remarks>
+    /// <param name="script">The script, which must be <see cref="RedisScript.Repeatable"/>. Its result is ignored.</param>
+    /// <param name="keys">The keys of this call. There must be at least one.</param>
+    /// <param name="arguments">The arguments of this call.</param>
+    /// <param name="durability">The level of durability.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled write may still be applied.</param>
+    /// <exception cref="ArgumentException">The script is not repeatable, or the keys are in different slots of a cluster.</exception>
+    /// <inheritdoc cref="EvaluateAsync" path="/exception"/>
+    public async Task WriteBatchedAsync(
+        RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(script);
+        ArgumentNullException.ThrowIfNull(arguments);
+        if (!script.Repeatable)
+        {
+            throw new ArgumentException(
+                $"The script '{script.Name}' must be repeatable, because the calls of a failed batch run again.", nameof(script));
+        }
+        // Rejects invalid keys before they join a batch.
+        _deployment.PrimaryOf(keys);
+        cancellationToken.ThrowIfCancellationRequested();
+        // A call with a wrong number of values gets a separate batch. Otherwise, it would shift the values of all later calls.
+        var group = _batches.GetOrAdd((script.Hash, durability, keys.Length, arguments.Length), _ => new ScriptGroup(script,
+            (allKeys, allArguments) => new(EvaluateAsync(script, allKeys, allArguments, durability, CancellationToken.None))));
+        await group.CallAsync(_deployment, keys, arguments).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>

@@ -10,7 +10,6 @@ local function is_event(stream, id, event_id)
   -- StreamMessage uses this event id for entries that have none.
   return event_id == stream .. ':' .. id
 end
--- Acknowledges the event for the group, unless the entry contains another event.
-local function acknowledge(stream, group, id, event_id)
-  if is_event(stream, id, event_id) ~= false then redis.call('XACK', stream, group, id) end
-end
+-- Returns false if the entry contains another event. For a durable event, pass '' as the event id to skip the check, because a failover
+-- keeps its entry.
+local function may_acknowledge(stream, id, event_id) return event_id == '' or is_event(stream, id, event_id) ~= false end

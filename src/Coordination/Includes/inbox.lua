@@ -1,10 +1,8 @@
--- Runs effect(keys, args) once for each event; see Inbox. The effect returns up to three values:
---   * its result
---   * false if the resulting events must not be appended
---   * false if the inbox does not need to record the event, because the effect itself can detect a second delivery
+-- Runs effect(keys, args) once for each event; see Inbox. The effect returns its result and, optionally, false to discard the resulting
+-- events. If the effect itself can detect a second delivery, pass false for 'remember'. The inbox then does not record the event.
 -- KEYS: stream of the event, record of the event, stream of each resulting event, keys of the effect.
--- ARGV: group, entry id, event id, ms to keep the record, number of resulting events. For each resulting event, the number of its field
--- names and values follows, and then these names and values. The arguments of the effect come last.
+-- ARGV: group, entry id, event id ('' if the event is durable), ms to keep the record, number of resulting events. For each resulting
+-- event, the number of its field names and values follows, and then these names and values. The arguments of the effect come last.
 -- Returns {1, result of the effect}, or {0, false} if the effect had already run.
 --@include event-entry
 -- Returns the values of a list from a position to the end. unpack is much faster than a loop, but fails with 8,000 values or more.
@@ -14,7 +12,7 @@ local function values_from(list, from)
   for i = from, #list do values[#values + 1] = list[i] end
   return values
 end
-local function inbox(effect)
+local function inbox(effect, remember)
   -- For each resulting event, the position in ARGV at which its fields start.
   local events, at = {}, 6
   for i = 1, tonumber(ARGV[5]) do
@@ -24,10 +22,10 @@ local function inbox(effect)
   local keys, args = values_from(KEYS, 3 + #events), values_from(ARGV, at)
 
   local first, result = 0, false
-  if redis.call('EXISTS', KEYS[2]) == 0 then
+  if remember == false or redis.call('EXISTS', KEYS[2]) == 0 then
     first = 1
-    local append, remember
-    result, append, remember = effect(keys, args)
+    local append
+    result, append = effect(keys, args)
     if append ~= false then
       -- unpack is safe here, because the library writes at most about 500 fields per entry.
       for i, from in ipairs(events) do
@@ -37,6 +35,6 @@ local function inbox(effect)
     -- Write the record last. If the effect fails, the event must be delivered again.
     if remember ~= false then redis.call('SET', KEYS[2], ARGV[2], 'PX', ARGV[4]) end
   end
-  acknowledge(KEYS[1], ARGV[1], ARGV[2], ARGV[3])
+  if may_acknowledge(KEYS[1], ARGV[2], ARGV[3]) then redis.call('XACK', KEYS[1], ARGV[1], ARGV[2]) end
   return { first, result }
 end

@@ -34,7 +34,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to reply.
     private static readonly TimeSpan s_replyTimeout = RedisPrimary.RetryTimeout;
 
-    private static readonly LeaseOptions s_oneScript = new() { OnlyFencedWrites = true };
+    private static readonly LeaseOptions s_oneScript = LeaseOptions.DefaultOfAcquire with { OnlyFencedWrites = true };
 
     private readonly RedisDeployment _deployment;
     private readonly LeaseScript _script;

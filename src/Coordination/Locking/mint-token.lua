@@ -17,7 +17,11 @@ local function mint_above(fence, last, token, mark)
   return token
 end
 
-local function mint(fence, mark)
-  local time = redis.call('TIME')
-  return mint_above(fence, redis.call('GET', fence), string.format('%s%06d', time[1], time[2]), mark)
+-- 'time' is the reply to TIME, if the caller already has one.
+local function mint(fence, mark, time)
+  time = time or redis.call('TIME')
+  local token = string.format('%s%06d', time[1], time[2])
+  local last = redis.call('SET', fence, token .. (mark or ''), 'PX', '96400000', 'GET')
+  if last and (tonumber(string.sub(last, 1, 16)) or 0) >= tonumber(token) then return mint_above(fence, last, token, mark) end
+  return token
 end

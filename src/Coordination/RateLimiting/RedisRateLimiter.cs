@@ -384,6 +384,9 @@ internal readonly record struct RateLimitDecision
 
     public RateLimitSource Source { get; init; }
 
+    /// <summary>Gets the number of permits that the script has taken for later callers.</summary>
+    public int ExtraPermits { get; init; }
+
     /// <summary>Gets the ticket that the script requires to return unused permits.</summary>
     public RedisValue Ticket { get; init; }
 

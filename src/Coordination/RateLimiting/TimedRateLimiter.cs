@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -91,18 +92,23 @@ internal sealed class TimedRateLimiter(
         }
     }
 
-    private static RateLimitDecision DecisionOf(RedisResult reply)
+    /// <summary>Parses the reply of a limit's script.</summary>
+    internal static RateLimitDecision DecisionOf(RedisResult reply)
     {
-        var outcome = (int)reply[0];
+        var packed = (byte[])reply!;
+        var outcome = Number(0);
         return new RateLimitDecision
         {
             IsPermitted = outcome == 1,
             IsReserved = outcome == 2,
-            Remaining = (long)reply[1],
-            RetryAfter = outcome == 1 ? null : TimeSpan.FromMicroseconds((long)reply[2]),
-            Reset = TimeSpan.FromMicroseconds((long)reply[3]),
-            Ticket = (RedisValue)reply[4],
+            Remaining = Number(1),
+            RetryAfter = outcome == 1 ? null : TimeSpan.FromMicroseconds(Number(2)),
+            Reset = TimeSpan.FromMicroseconds(Number(3)),
+            ExtraPermits = (int)Number(4),
+            Ticket = packed.AsMemory(5 * sizeof(double)),
         };
+
+        long Number(int index) => (long)BinaryPrimitives.ReadDoubleLittleEndian(packed.AsSpan(index * sizeof(double)));
     }
 
     /// <summary>
@@ -116,9 +122,9 @@ internal sealed class TimedRateLimiter(
             var ahead = _block is { IsEmpty: false } ? 0 : limit.BlockSize - permits;
             var reply = await group.CallAsync(deployment, _keys, limit.Arguments(permits, last, ahead)).ConfigureAwait(false);
             var decision = DecisionOf(reply);
-            if ((int)reply[5] is var taken and > 0)
+            if (decision.ExtraPermits > 0)
             {
-                var block = new PermitBlock(taken, decision);
+                var block = new PermitBlock(decision.ExtraPermits, decision);
                 _block = block;
                 _ = ReturnUnusedAsync(block);
             }

@@ -6,8 +6,8 @@
 --   the time when a process last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, ''.
 -- To return permits, pass their negative number, and their ticket instead of ''.
--- Returns for each request {outcome, remaining permits, µs until the request can succeed, µs until all permits are available, ticket, extra
--- permits taken}.
+-- Returns a string of doubles for each request, which is faster than an array: outcome, remaining permits, µs until the request can
+-- succeed, µs until all permits are available, extra permits taken, ticket.
 -- The outcome is 0 (rejected) or 1 (permitted). If there is only one request, the outer array is omitted.
 --@include server-us
 --@include permits-ahead
@@ -38,9 +38,9 @@ local function take(key, permits, wanted, limit, window, last)
   local left, returned = start + window - now, until_returned(taken, now)
   local wait = outcome == 1 and 0 or returned > 0 and math.min(left, returned) or left
   if permits ~= 0 and (outcome == 1 or must_write) then
-    redis.call('SET', key, struct.pack('<dddd', start, used, window, taken), 'PX', math.ceil(left / 1000) + 1)
+    redis.call('SET', key, struct.pack('<dddd', start, used, window, taken), 'PX', string.format('%d', math.ceil(left / 1000) + 1))
   end
-  return { outcome, math.max(0, limit - used), wait, used > 0 and left or 0, struct.pack('<d', start), ahead }
+  return struct.pack('<dddddd', outcome, math.max(0, limit - used), wait, used > 0 and left or 0, ahead, start)
 end
 
 local answers, each = {}, #ARGV / #KEYS

@@ -9,8 +9,8 @@
 --   taken: the time when a process last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, number of segments, ''.
 -- To return permits, pass their negative number, and their ticket instead of ''.
--- Returns for each request {outcome, remaining permits, µs until the request can succeed, µs until all permits are available, ticket, extra
--- permits taken}.
+-- Returns a string of doubles for each request, which is faster than an array: outcome, remaining permits, µs until the request can
+-- succeed, µs until all permits are available, extra permits taken, ticket.
 -- The outcome is 0 (rejected) or 1 (permitted). If there is only one request, the outer array is omitted.
 --@include server-us
 --@include permits-ahead
@@ -92,10 +92,8 @@ local function take(key, permits, wanted, limit, window, segments, last)
     -- The first write in a segment sets the expiration time for all permits of this segment.
     if fresh then redis.call('PEXPIRE', key, math.ceil((window + 2 * size) / 1000) + 1) end
   end
-  return {
-    outcome, math.max(0, limit - used), outcome == 1 and 0 or back or 0, used > 0 and (current + slots) * size - now or 0,
-    struct.pack('<d', current), ahead
-  }
+  return struct.pack('<dddddd', outcome, math.max(0, limit - used), outcome == 1 and 0 or back or 0,
+    used > 0 and (current + slots) * size - now or 0, ahead, current)
 end
 
 local answers, each = {}, #ARGV / #KEYS

@@ -9,8 +9,8 @@
 --   the surplus: the debt of used permits above the limit, which were permitted while the limit was higher.
 -- ARGV for each request: permits, extra permits, limit, tokens per period, period in µs, and '1' if permits can be reserved.
 -- To return permits, pass their negative number, and their ticket instead of '1'.
--- Returns for each request {outcome, remaining permits, µs until the permits are available, µs until all permits are available, ticket,
--- extra permits taken}.
+-- Returns a string of doubles for each request, which is faster than an array: outcome, remaining permits, µs until the request can
+-- succeed, µs until all permits are available, extra permits taken, ticket.
 -- The outcome is 0 (rejected), 1 (permitted) or 2 (reserved). If there is only one request, the outer array is omitted.
 --@include server-us
 --@include permits-ahead
@@ -63,9 +63,9 @@ local function take(key, permits, wanted, limit, tokens, period, last)
   if outcome == 0 and returned > 0 then wait = math.min(wait, returned) end
   if permits ~= 0 and (outcome > 0 or must_write) then
     state = struct.pack('<dddddd', now, debt, limit, period, taken, surplus)
-    redis.call('SET', key, state, 'PX', math.ceil((debt + surplus) / tokens / 1000) + 1)
+    redis.call('SET', key, state, 'PX', string.format('%d', math.ceil((debt + surplus) / tokens / 1000) + 1))
   end
-  return { outcome, math.max(0, math.floor((capacity - debt) / period)), wait, reset, struct.pack('<dd', now, debt), ahead }
+  return struct.pack('<ddddddd', outcome, math.max(0, math.floor((capacity - debt) / period)), wait, reset, ahead, now, debt)
 end
 
 local answers, each = {}, #ARGV / #KEYS

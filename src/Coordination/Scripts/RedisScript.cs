@@ -56,7 +56,8 @@ public sealed class RedisScript
     /// Gets the same script with the check from <c>lease-first.lua</c>, which describes the additional keys and arguments. If another
     /// client holds a lease or is waiting for it, the server returns the error <c>LEASED</c>.
     /// </summary>
-    internal RedisScript Leased => _leased ??= Behind("lease-first");
+    internal RedisScript Leased => _leased
+        ??= (Text.Contains("fencing_token", StringComparison.Ordinal) ? Behind("lease-token") : this).Behind("lease-first");
 
     /// <summary>Gets a value indicating whether the script may run in a standby region, because it only reads data.</summary>
     internal bool IsForAnyRegion { get; private init; }

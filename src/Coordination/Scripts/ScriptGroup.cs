@@ -25,10 +25,17 @@ namespace AspireRedis.Coordination;
 /// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies, or just the reply
 /// if there is only one call. All calls must have the same number of keys and the same number of arguments.
 /// </param>
-internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
+/// <param name="write">
+/// The function that sends a group for <see cref="DurableWriter.WriteBatchedAsync"/>; otherwise, null. Such writes need no replies, and
+/// wait briefly for other calls to join the group.
+/// </param>
+internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValue[], ValueTask<RedisResult>>? write = null)
+    : IThreadPoolWorkItem
 {
     // A group of this size keeps the server busy for about 0.3 ms.
     private const int MaxCalls = 64;
+
+    private static readonly TimeSpan s_writeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly ConcurrentQueue<Call> _queue = new();
     private int _underWay;
@@ -42,7 +49,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
             : QueueAsync(deployment, keys, arguments);
 
     /// <summary>Sends the calls that have arrived since the last group.</summary>
-    void IThreadPoolWorkItem.Execute()
+    public void Execute()
     {
         var calls = new List<Call>(Math.Min(MaxCalls, _underWay));
         while (calls.Count < MaxCalls && _queue.TryDequeue(out var call))
@@ -70,7 +77,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 
     private ValueTask<RedisResult> QueueAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
     {
-        if (Interlocked.Increment(ref _underWay) == 1)
+        if (Interlocked.Increment(ref _underWay) == 1 && write is null)
         {
             return CallAloneAsync(deployment, keys, arguments);
         }
@@ -80,9 +87,20 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         return new ValueTask<RedisResult>(call, call.Completion.Version);
     }
 
+    private ValueTask<RedisResult> RunAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
+        => write?.Invoke(keys, arguments) ?? deployment.PrimaryOf(keys).RunWithRetriesAsync(script, keys, arguments);
+
     private void Schedule()
     {
-        if (Interlocked.Exchange(ref _scheduled, 1) == 0)
+        if (Interlocked.Exchange(ref _scheduled, 1) == 1)
+        {
+            return;
+        }
+        if (write is not null && _queue.Count < MaxCalls)
+        {
+            Task.Delay(s_writeDelay).ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(Execute);
+        }
+        else
         {
             // In the global queue, this runs after work that is already queued, which can add more calls to the group.
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
@@ -94,7 +112,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     {
         try
         {
-            return await deployment.PrimaryOf(keys).RunWithRetriesAsync(script, keys, arguments).ConfigureAwait(false);
+            return await RunAsync(deployment, keys, arguments).ConfigureAwait(false);
         }
         finally
         {
@@ -112,12 +130,11 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         try
         {
             RedisKey[] keys = [.. calls.SelectMany(static c => c.Keys)];
-            var replies = await calls[0].Deployment.PrimaryOf(keys).RunWithRetriesAsync(
-                script, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
+            var replies = await RunAsync(calls[0].Deployment, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
             Interlocked.Add(ref _underWay, -calls.Count);
             for (var i = 0; i < calls.Count; i++)
             {
-                calls[i].Completion.SetResult(replies[i]);
+                calls[i].Completion.SetResult(write is null ? replies[i] : replies);
             }
         }
         catch (Exception e) when (RedisFailure.Of(e) == RedisFailureKind.Final)

@@ -4,33 +4,19 @@
 -- instead.
 -- ARGV ends with the number of leases. A caller that holds the leases passes the holder of each lease before this number.
 -- All of these keys and arguments are removed before the actual script runs.
--- If lease holders also write to the same data, the actual script can call fencing_token(i) to get a token of lease i for its write.
-local fencing_token
-do
-  local queues, holders = {}, {}
-  for i = tonumber(table.remove(ARGV)), 1, -1 do
-    local queue, lease = table.remove(KEYS), table.remove(KEYS)
-    local is_allowed
-    if queue ~= lease then
-      is_allowed = redis.call('EXISTS', lease, queue) == 0
-    else
-      holders[i] = table.remove(ARGV)
-      -- After a hand-off within a process, the server may still regard the predecessor as the holder.
-      local value, own, predecessor = redis.call('GET', lease), string.match(holders[i], '^(%S+) ?(%S*)$')
-      is_allowed = value == own or (value and predecessor ~= '' and string.match(value, '^[^:]*') == predecessor)
-    end
-    if not is_allowed then return redis.error_reply('LEASED another client holds the lease or is waiting for it') end
-    queues[i] = queue
+local lease_queues, lease_holders = {}, nil
+for i = table.remove(ARGV), 1, -1 do
+  local queue, lease = table.remove(KEYS), table.remove(KEYS)
+  local is_allowed
+  if queue ~= lease then
+    is_allowed = redis.call('EXISTS', lease, queue) == 0
+  else
+    lease_holders = lease_holders or {}
+    lease_holders[i] = table.remove(ARGV)
+    -- After a hand-off within a process, the server may still regard the predecessor as the holder.
+    local value, own, predecessor = redis.call('GET', lease), string.match(lease_holders[i], '^(%S+) ?(%S*)$')
+    is_allowed = value == own or (value and predecessor ~= '' and string.match(value, '^[^:]*') == predecessor)
   end
-
-  local tokens = {}
-  function fencing_token(i)
-    i = i or 1
-    if not tokens[i] then
---@include mint-token
-      -- The key of the last fencing token is the key of the queue with 'fence' instead of 'queue'.
-      tokens[i] = holders[i] and string.match(holders[i], ':(%d+)') or mint((string.gsub(queues[i], 'queue(:?)$', 'fence%1')))
-    end
-    return tokens[i]
-  end
+  if not is_allowed then return redis.error_reply('LEASED another client holds the lease or is waiting for it') end
+  lease_queues[i] = queue
 end

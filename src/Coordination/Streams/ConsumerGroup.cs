@@ -165,6 +165,12 @@ public class ConsumerGroupOptions
     public int BatchSize { get; set; } = 100;
 
     /// <summary>
+    /// Gets or sets how long the instance waits after a partial batch before it reads again. Events accumulate during this time, and larger
+    /// batches need less CPU time per event. The instance does not wait after a full batch or an empty read. Default zero, at most 1 min.
+    /// </summary>
+    public TimeSpan BatchDelay { get; set; }
+
+    /// <summary>
     /// Gets or sets the maximum number of handlers that run concurrently in this instance, across all partitions. Default 8, at most
     /// 10,000.
     /// </summary>
@@ -244,6 +250,7 @@ public class ConsumerGroupOptions
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.Check((int)Durability, (int)Durability.Memory, (int)Durability.Region, nameof(Durability));
         OptionRange.Check(MaxWaitingInOrder, 1, int.MaxValue);
+        OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));
         OptionRange.CheckTime(BlockTimeout, TimeSpan.FromMilliseconds(10), OptionRange.MaxReplyTime);
         // With partitions, this is also the TTL of their leases.
         OptionRange.CheckTime(MinIdle, TimeSpan.FromMilliseconds(100), LeaseOptions.MaxTtl);

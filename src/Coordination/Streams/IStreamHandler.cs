@@ -61,6 +61,12 @@ public sealed record StreamMessage<T>(
     /// <summary>Gets the fencing token of the instance that handles the event; null if the topic has no partitions.</summary>
     public long? FencingToken => Fence?.Token;
 
+    /// <summary>
+    /// Gets a value indicating whether the consumer group has waited until the replicas had the event; see
+    /// <see cref="ConsumerGroupOptions.Durability"/>. If false, <see cref="EntryId"/> may belong to another event after a failover.
+    /// </summary>
+    public bool IsDurable { get; internal init; }
+
     internal PartitionFence? Fence { get; init; }
 
     /// <summary>Runs a script. In a topic with partitions, the script first checks that this instance still owns the partition.</summary>

@@ -36,8 +36,8 @@ public sealed record InboxResult(bool IsFirst, RedisResult Value);
 /// back a failed script, so check everything that can fail before you write.
 /// <para>
 /// Each recorded event id takes about 200 bytes. You can save this memory if the data itself shows that the event was handled, as
-/// <c>status</c> does above. To do so, return false as the third value. The function then runs again for a repeated delivery, and must not
-/// change anything. <see cref="InboxResult.IsFirst"/> is always true in this case.
+/// <c>status</c> does above. To do so, pass false as the second argument of <c>inbox</c>. The function then runs again for a repeated
+/// delivery, and must not change anything. <see cref="InboxResult.IsFirst"/> is always true in this case.
 /// </para>
 /// For changes outside Redis, use <see cref="StreamMessage{T}.EventId"/> as the idempotency key. Safe for concurrent use.
 /// </remarks>
@@ -104,7 +104,7 @@ public sealed class Inbox
             var reply = await cause.EvaluateAsync(_writer, script,
                 [cause.Topic.Key, StreamKeys.InboxOf(cause.Topic.Key, cause.Group, cause.EventId),
                     .. events.Select(e => (RedisKey)e.Stream), .. keys],
-                [cause.Group, cause.EntryId, cause.EventId, _retentionMs,
+                [cause.Group, cause.EntryId, cause.IsDurable ? "" : cause.EventId, _retentionMs,
                     events.Count, .. events.SelectMany(e => e.Packed), .. arguments],
                 durability, cancellationToken).ConfigureAwait(false);
             return new InboxResult((int)reply[0] == 1, reply[1]);

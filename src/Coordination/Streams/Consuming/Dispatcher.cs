@@ -179,6 +179,12 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// </summary>
     public DedicatedConnection? VerifiedBy { get; set; } = verifiedBy;
 
+    /// <summary>Gets or sets the last entry of the batch in which this entry was read; null if the entry was claimed or retried.</summary>
+    public InFlightEntry? LastOfBatch { get; set; }
+
+    /// <summary>Gets or sets the durability check that a whole batch shares. Only the last entry of the batch stores it.</summary>
+    public Task<bool>? BatchConfirmation { get; set; }
+
     public NameValueEntry[] Fields { get; set; } = delivered.Fields;
 
     public long DeliveryCount { get; private set; } = delivered.DeliveryCount;
@@ -215,6 +221,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     public void Schedule(long retryAt)
     {
         RetryAt = retryAt;
+        LastOfBatch = null;
         Volatile.Write(ref _scheduled, 1);
     }
 
@@ -330,6 +337,10 @@ internal sealed class InFlightEntries(TimeProvider clock)
                 entry.WaitingBytes = ReadSize.Measure(entry.Fields);
                 _waitingBytes += entry.WaitingBytes;
                 added.Add(entry);
+            }
+            if (verifiedBy is not null)
+            {
+                added.ForEach(entry => entry.LastOfBatch = added[^1]);
             }
             _readSize.Learn(added.Sum(e => e.WaitingBytes), added.Count);
             if (_waitingBytes >= ReadSize.MaxBytes / 2 && _hasRoom.Task.IsCompleted)

@@ -1,80 +1,42 @@
-using System.Diagnostics;
+using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Locking;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>
-/// Waits until events have reached <see cref="ConsumerGroupOptions.Durability"/>. While one batch waits for the replicas, the next one is
-/// collected.
-/// </summary>
+/// <summary>Waits until events have reached <see cref="ConsumerGroupOptions.Durability"/>.</summary>
+/// <remarks>
+/// Replicas receive entries in order. If they have the last entry of a batch, they have the whole batch, so one check is enough.
+/// </remarks>
 internal sealed class EventConfirmer(GroupContext group, DurableWriter writer)
 {
-    private static readonly RedisScript s_confirm = RedisScript.Load<EventConfirmer>("confirm-events", repeatable: true);
-
-    private readonly Lock _lock = new();
-    private List<Confirmation> _next = [];
-    private bool _isRunning;
+    private static readonly RedisScript s_confirm = RedisScript.Load<EventConfirmer>("confirm-event", repeatable: true);
 
     /// <summary>Waits until an event is durable. Returns false if a failover has lost it.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition.</exception>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
-    public Task<bool> ConfirmAsync(InFlightEntry entry, CancellationToken cancellationToken)
+    public async Task<bool> ConfirmAsync(InFlightEntry entry, CancellationToken cancellationToken)
     {
-        var confirmation = new Confirmation(entry);
-        bool isFirst;
-        lock (_lock)
+        // After a failover, the last entry proves nothing about the others: its producer may have appended it again on the new primary.
+        if (entry is { VerifiedBy: { } readFrom, LastOfBatch: { } last }
+            && await CheckOnceAsync(last).WaitAsync(cancellationToken).ConfigureAwait(false) && readFrom.IsConnected)
         {
-            _next.Add(confirmation);
-            (isFirst, _isRunning) = (!_isRunning, true);
+            return true;
         }
-        if (isFirst)
-        {
-            _ = RunAsync();
-        }
-        return confirmation.Task.WaitAsync(cancellationToken);
+        return await CheckAsync(entry, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task RunAsync()
+    private Task<bool> CheckOnceAsync(InFlightEntry last)
     {
-        // The spans of later batches must not become part of the first event's trace.
-        Activity.Current = null;
-        while (true)
+        lock (last)
         {
-            // Lets the handlers of other events from the same read join the batch.
-            await Task.Yield();
-            List<Confirmation> batch;
-            lock (_lock)
-            {
-                if (_next.Count == 0)
-                {
-                    _isRunning = false;
-                    return;
-                }
-                (batch, _next) = (_next, []);
-            }
-            try
-            {
-                var found = (bool[])(await PartitionFence.EvaluateAsync(group.Fence, s_confirm, [group.Stream],
-                    [.. batch.SelectMany(c => new RedisValue[] { c.Entry.Id, c.Entry.EventIdIn(group.Stream) })],
-                    async (script, keys, arguments) => await writer.EvaluateAsync(
-                        script, keys, arguments, group.Options.Durability, CancellationToken.None).ConfigureAwait(false))
-                            .ConfigureAwait(false))!;
-                for (var i = 0; i < found.Length; i++)
-                {
-                    batch[i].SetResult(found[i]);
-                }
-            }
-            catch (Exception e)
-            {
-                batch.ForEach(confirmation => confirmation.SetException(e));
-            }
+            return last.BatchConfirmation is { IsFaulted: false } shared ? shared
+                : last.BatchConfirmation = Background.Start(() => CheckAsync(last, CancellationToken.None));
         }
     }
 
-    private sealed class Confirmation(InFlightEntry entry)
-        : TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously)
-    {
-        public InFlightEntry Entry => entry;
-    }
+    private async Task<bool> CheckAsync(InFlightEntry entry, CancellationToken cancellationToken)
+        => (bool)await PartitionFence.EvaluateAsync(group.Fence, s_confirm, [group.Stream], [entry.Id, entry.EventIdIn(group.Stream)],
+            (script, keys, arguments) => new ValueTask<RedisResult>(
+                writer.EvaluateAsync(script, keys, arguments, group.Options.Durability, cancellationToken))).ConfigureAwait(false);
 }

@@ -148,7 +148,11 @@ internal sealed class EventProcessor<T>(
                 return await DeadLetterAsync(entry, $"not handled in {deliveries} deliveries", deliveries).ConfigureAwait(false);
             }
             var message = new StreamMessage<T>(topic, _group.Options.Group, entry.Id, (string)entry.EventIdIn(topic.Key)!,
-                StreamFields.OccurredAtOf(entry.Id, entry.Fields), entry.DeliveryCount, Decode(entry)) { Fence = _group.Fence };
+                StreamFields.OccurredAtOf(entry.Id, entry.Fields), entry.DeliveryCount, Decode(entry))
+            {
+                Fence = _group.Fence,
+                IsDurable = confirmer is not null,
+            };
             if (entry.KeyFailure is { } failure)
             {
                 throw new InvalidOperationException($"The ordering key could not be determined: {failure.Message}", failure);

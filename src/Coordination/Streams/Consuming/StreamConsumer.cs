@@ -248,6 +248,7 @@ internal sealed class GroupReader(
             }
             await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
             hasBacklog = entries.Length >= count;
+            await DelayNextReadAsync(entries.Length, count, stopping).ConfigureAwait(false);
         }
     }
 
@@ -267,13 +268,24 @@ internal sealed class GroupReader(
                 .WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None).ConfigureAwait(false);
             var entries = StreamEntryReply.ParseAll(reply[0]);
             await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
-            if (entries.Length < count)
+            if (!await DelayNextReadAsync(entries.Length, count, stopping).ConfigureAwait(false) && entries.Length < count)
             {
                 await BlockAsync(connection, clientId,
                     "XREAD", ["COUNT", 1, "BLOCK", BlockMs, "STREAMS", (RedisKey)group.Stream, (RedisValue)reply[1]], stopping)
                         .ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Waits for <see cref="ConsumerGroupOptions.BatchDelay"/> after a partial batch. Returns true if it has waited.</summary>
+    private async ValueTask<bool> DelayNextReadAsync(int received, int requested, CancellationToken stopping)
+    {
+        if (received == 0 || received >= requested || group.Options.BatchDelay == TimeSpan.Zero)
+        {
+            return false;
+        }
+        await Task.Delay(group.Options.BatchDelay, group.Clock, stopping).ConfigureAwait(false);
+        return true;
     }
 
     private long BlockMs => (long)group.Options.BlockTimeout.TotalMilliseconds;
