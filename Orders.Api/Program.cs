@@ -34,7 +34,12 @@ builder.Services.AddSingleton<SystemView>();
 
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 builder.Services.AddConsumerGroup<OrderPlaced, PaymentHandler>(partitions.OrderPlaced, PaymentHandler.Group, ConfigurePayments);
-builder.Services.AddConsumerGroup<PaymentResult, PaymentHandler>(partitions.PaymentResult, PaymentHandler.Group, ConfigurePayments);
+builder.Services.AddConsumerGroup<PaymentResult, PaymentHandler>(partitions.PaymentResult, PaymentHandler.Group, (options, provider) =>
+{
+    ConfigurePayments(options, provider);
+    // If a last-moment payment and its timeout were in the same batch, the timeout could overtake the payment.
+    options.BatchDelay = TimeSpan.Zero;
+});
 builder.Services.AddStreamRetention(partitions.OrderPlaced, ConfigureRetention);
 builder.Services.AddStreamRetention(partitions.PaymentResult, ConfigureRetention);
 builder.Services.AddHostedService<OrderMaintenance>();

@@ -36,10 +36,12 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
         await client.Database.StringSetAsync(keys[7], "not a hash");
 
         var failures = await Task.WhenAll(keys.Select((key, n) => Record.ExceptionAsync(
-            () => writer.WriteBatchedAsync(script, [key], [n], Durability.Replica, CancellationToken.None))));
+            () => writer.WriteBatchedAsync(script, [key], [n == 8 ? RedisValue.Null : n], Durability.Replica, CancellationToken.None))));
 
-        Assert.Same(Assert.IsType<RedisServerException>(failures[7]), Assert.Single(failures, failure => failure is not null));
-        var valid = Enumerable.Range(0, keys.Length).Where(n => n != 7).ToArray();
+        Assert.IsType<RedisServerException>(failures[7]);
+        Assert.IsType<ArgumentException>(failures[8]);
+        Assert.Equal(2, failures.Count(failure => failure is not null));
+        var valid = Enumerable.Range(0, keys.Length).Where(n => n is not (7 or 8)).ToArray();
         var stored = await Task.WhenAll(valid.Select(n => client.Database.HashGetAsync(keys[n], ["value", "batch"])));
         Assert.Equal(valid, stored.Select(fields => (int)fields[0]));
         Assert.InRange(stored.Max(fields => (int)fields[1]), 2, 64);

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
@@ -6,6 +7,7 @@ using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;
@@ -103,6 +105,42 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, CancellationToken.None)));
 
         Assert.Equal([true, false, hasLast], results);
+    }
+
+    [Fact]
+    public async Task Paused_instance_that_has_lost_its_partition_does_not_continue_its_batch()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter();
+        var (topic, clock) = (Numbered.Topic("durable-paused"), new FakeTimeProvider());
+        var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
+            clock, NullLogger.Instance)
+        { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", 1, "partition") };
+        await using var readFrom = await group.CommandsAsync(CancellationToken.None);
+        await client.AppendNumbersAsync(topic.Key, 0, 2);
+        var batch = new InFlightEntries(clock).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
+        var confirmer = new EventConfirmer(group, writer);
+        Assert.True(await confirmer.ConfirmAsync(batch[0], CancellationToken.None));
+
+        clock.Advance(TimeSpan.FromSeconds(1));
+        await client.Database.HashSetAsync("paused-fence", "fence", 2);
+
+        await Assert.ThrowsAsync<LeaseLostException>(() => confirmer.ConfirmAsync(batch[1], CancellationToken.None));
+    }
+
+    [Fact]
+    public async Task Batched_writes_without_a_replica_are_not_repeated()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
+        var script = RedisScript.Load<DurableWriterCases>("store-batch", repeatable: true);
+        await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
+        Replica.Freeze();
+
+        await Task.WhenAll(Enumerable.Range(0, 10).Select(n => Assert.ThrowsAsync<NotDurableException>(
+            () => writer.WriteBatchedAsync(script, [$"unreplicated:{n}"], [n], Durability.Replica, CancellationToken.None))));
+
+        Assert.Equal(10, await client.CallsAsync("hset"));
     }
 
     [Fact]

@@ -19,9 +19,9 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         { "MaxConcurrency", o => o.MaxConcurrency = int.MaxValue },
         { "MaxDeliveries", o => o.MaxDeliveries = 0 },
         // XREADGROUP treats BLOCK 0 as infinite.
-        { "BatchDelay", o => o.BatchDelay = Timeout.InfiniteTimeSpan },
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.Zero },
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.MaxValue },
+        { "BatchDelay", o => o.BatchDelay = Timeout.InfiniteTimeSpan },
         { "MinIdle", o => o.MinIdle = TimeSpan.Zero },
         { "MinIdle", o => o.MinIdle = TimeSpan.FromHours(2) },
         { "RetryDelay", o => o.RetryDelay = TimeSpan.Zero },

@@ -56,7 +56,15 @@ internal sealed class DurableWrite(
             return Task.FromException<RedisResult>(new RedisOutcomeUnknownException(
                 new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed twice.")));
         }
-        return script.SendHashAsync(connection.Database, keys, arguments);
+        try
+        {
+            return script.SendHashAsync(connection.Database, keys, arguments);
+        }
+        catch (ArgumentException e)
+        {
+            // Without this, a null key or argument would make the writes of other callers fail too.
+            return Task.FromException<RedisResult>(e);
+        }
     }
 
     public Task<RedisResult> SendTextAsync(DedicatedConnection connection) => script.SendTextAsync(connection.Database, keys, arguments);

@@ -110,6 +110,7 @@ public sealed class DurableWriter : IAsyncDisposable
     /// <remarks>
     /// The script receives the keys and arguments of up to 64 calls, one call after another. In a Redis Cluster, only calls for the same
     /// slot are combined. If the script fails, each call is retried separately, so that one invalid call does not make the others fail.
+    /// Concurrent calls can be applied in any order.
     /// </remarks>
     /// <param name="script">The script, which must be <see cref="RedisScript.Repeatable"/>. Its result is ignored.</param>
     /// <param name="keys">The keys of this call. There must be at least one.</param>

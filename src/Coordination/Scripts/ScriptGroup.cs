@@ -137,10 +137,10 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
                 calls[i].Completion.SetResult(write is null ? replies[i] : replies);
             }
         }
-        catch (Exception e) when (RedisFailure.Of(e) == RedisFailureKind.Final)
+        catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
             // The server has already run the calls before the one that failed. They can safely run again.
-            calls.ForEach(call => _ = SendAloneAsync(call));
+            calls.ForEach(call => _ = SendAloneAsync(call, mayHaveRun: true));
         }
         catch (Exception e)
         {
@@ -149,7 +149,7 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
         }
     }
 
-    private async Task SendAloneAsync(Call call)
+    private async Task SendAloneAsync(Call call, bool mayHaveRun = false)
     {
         try
         {
@@ -157,7 +157,8 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
         }
         catch (Exception e)
         {
-            call.Completion.SetException(e);
+            call.Completion.SetException(
+                mayHaveRun && e is (RedisUnavailableException or RegionNotActiveException) ? new RedisOutcomeUnknownException(e) : e);
         }
     }
 

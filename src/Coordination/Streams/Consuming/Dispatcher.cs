@@ -183,7 +183,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     public InFlightEntry? LastOfBatch { get; set; }
 
     /// <summary>Gets or sets the durability check that a whole batch shares. Only the last entry of the batch stores it.</summary>
-    public Task<bool>? BatchConfirmation { get; set; }
+    public (Task<bool> Result, long StartedAt)? BatchConfirmation { get; set; }
 
     public NameValueEntry[] Fields { get; set; } = delivered.Fields;
 

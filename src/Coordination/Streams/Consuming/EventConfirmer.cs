@@ -12,6 +12,9 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer)
 {
     private static readonly RedisScript s_confirm = RedisScript.Load<EventConfirmer>("confirm-event", repeatable: true);
 
+    // The check also fails if another instance or region has taken over. With an old result, a paused instance would start more handlers.
+    private static readonly TimeSpan s_maxAge = TimeSpan.FromMilliseconds(250);
+
     /// <summary>Waits until an event is durable. Returns false if a failover has lost it.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition.</exception>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
@@ -30,8 +33,14 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer)
     {
         lock (last)
         {
-            return last.BatchConfirmation is { IsFaulted: false } shared ? shared
-                : last.BatchConfirmation = Background.Start(() => CheckAsync(last, CancellationToken.None));
+            if (last.BatchConfirmation is not { Result.IsFaulted: false } check
+                || (check.Result.IsCompleted && group.Clock.GetElapsedTime(check.StartedAt) > s_maxAge))
+            {
+                check.StartedAt = group.Clock.GetTimestamp();
+                check.Result = Background.Start(() => CheckAsync(last, CancellationToken.None));
+                last.BatchConfirmation = check;
+            }
+            return check.Result;
         }
     }
 
