@@ -20,7 +20,8 @@ if receipts <= #KEYS and redis.call('EXISTS', unpack(KEYS, receipts)) < #KEYS - 
 if ARGV[2] ~= '' then redis.call('PEXPIRE', KEYS[6], ARGV[2]) end
 local last = 3 + tonumber(ARGV[3])
 local entry = redis.call('XADD', KEYS[3], '*', unpack(ARGV, last + 1))
-redis.call('HSET', KEYS[1], 'entry', entry, unpack(ARGV, 4, last))
+-- reconcile-order.lua uses the event's position in the stream to detect a lost event.
+redis.call('HSET', KEYS[1], 'pos', entry, unpack(ARGV, 4, last))
 redis.call('ZADD', KEYS[4], string.match(entry, '^%d+'), ARGV[1])
 redis.call('ZADD', KEYS[5], '0', ARGV[1])
 return 'placed'

@@ -13,6 +13,7 @@ return inbox(function(keys, args)
     if status ~= 'placed' and status ~= 'awaitingPayment' and not is_refund then return 0, false end
   end
   local entry = redis.call('XADD', keys[3], '*', 'id', args[2])
-  redis.call('HSET', keys[1], 'status', args[1], is_refund and 'refunded_at' or 'settled_at', string.match(entry, '^%d+'))
+  -- Resets the event's position to save memory. Deleting the field would need another command.
+  redis.call('HSET', keys[1], 'status', args[1], is_refund and 'refunded_at' or 'settled_at', string.match(entry, '^%d+'), 'pos', '0')
   return 1
 end, false)

@@ -10,7 +10,7 @@ local function again(answer)
   redis.call('ZADD', KEYS[4], time[1] * 1000 + math.floor(time[2] / 1000), ARGV[1])
   return answer
 end
-local status, entry = unpack(redis.call('HMGET', KEYS[1], 'status', 'entry'))
+local status, entry = unpack(redis.call('HMGET', KEYS[1], 'status', 'pos'))
 if status ~= 'placed' then
   redis.call('ZREM', KEYS[4], ARGV[1])
   return 'settled'
@@ -47,5 +47,5 @@ for _, letter in ipairs(redis.call('XREVRANGE', KEYS[3], '+', '-', 'COUNT', 1000
   if letter[2][2] == ARGV[2] and event_id(letter[2]) == ARGV[3] then return again('dead') end
 end
 
-redis.call('HSET', KEYS[1], 'entry', redis.call('XADD', KEYS[2], '*', unpack(ARGV, 4)))
+redis.call('HSET', KEYS[1], 'pos', redis.call('XADD', KEYS[2], '*', unpack(ARGV, 4)))
 return again('republished')

@@ -84,7 +84,7 @@ public sealed class ReconcilerTests(WatchfulShopFixture fixture) : IClassFixture
         await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
         await _shop.WaitUntilSettledAsync();
         await _shop.Database.HashSetAsync($"order:{{{answer.OrderId}}}", "status", "placed");
-        await _shop.Database.HashSetAsync($"order:{{{answer.OrderId}}}", "entry", Assert.Single(await EntriesOfAsync(answer.OrderId)));
+        await _shop.Database.HashSetAsync($"order:{{{answer.OrderId}}}", "pos", Assert.Single(await EntriesOfAsync(answer.OrderId)));
         return answer.OrderId;
     }
 
