@@ -1,4 +1,4 @@
--- Stores in orders when their emails were sent, and acknowledges the email requests.
+-- Records in each order the time at which its email was sent, and acknowledges the email requests.
 -- KEYS for each email: stream of email requests, order.
 -- ARGV for each email: consumer group (the same for all), entry ID, event ID ('' if the event is durable), time in ms.
 --@include event-entry

@@ -3,7 +3,7 @@
 --@include inbox
 return inbox(function(keys, args)
   local is_refund = false
-  -- The unsettled orders all have the status 'placed', so only other orders need a check.
+  -- Every order in the unsettled set has the status 'placed', so the script reads the status only if the order is not in that set.
   if redis.call('ZREM', keys[2], args[2]) == 0 then
     local status, cancelling = unpack(redis.call('HMGET', keys[1], 'status', 'cancelling'))
     -- After this error, the event is delivered again, so the payment is not lost. Once the order is cancelled, the payment is refunded.

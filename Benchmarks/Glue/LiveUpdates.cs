@@ -28,7 +28,7 @@ internal static class LiveUpdates
         var url = ShopServices.NewUrl();
         var environment = ShopServices.Environment(redis.Topology.ConnectionString, [url], [url], mails);
         ShopServices.RunAsDeployed(environment);
-        // All browsers share one IP address, which may use less than a tenth of the streams.
+        // All browsers share one IP address, and each address is limited to less than a tenth of this setting.
         environment["Live__MaxStreams"] = "20000";
         await using var inventory = ServiceProcess.StartDotNet(BuiltProject.Path(ShopServices.InventoryApi),
             ShopServices.OfInstance(environment, ShopServices.InventoryApi, url));

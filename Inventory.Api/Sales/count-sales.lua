@@ -1,6 +1,6 @@
 -- Counts the items of placed orders as sold, and removes them from the stock.
 -- KEYS for each order line: product, reservation, deadlines.
--- ARGV for each order line: quantity, time in ms to keep the reservation, the reservation's member in the deadlines.
+-- ARGV for each order line: quantity, time in ms to keep the reservation, its member in the sorted set of deadlines.
 local stock, sold, members = {}, {}, {}
 -- Reads all products before the first write, so that a corrupt product cannot leave other sales half counted.
 for i = 1, #KEYS, 3 do

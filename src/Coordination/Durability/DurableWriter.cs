@@ -132,7 +132,7 @@ public sealed class DurableWriter : IAsyncDisposable
         // Rejects invalid keys before they join a batch.
         _deployment.PrimaryOf(keys);
         cancellationToken.ThrowIfCancellationRequested();
-        // A call with a wrong number of values gets a separate batch. Otherwise, it would shift the values of all later calls.
+        // A call with a different number of values goes into a separate batch. Otherwise, it would shift the values of all later calls.
         var group = _batches.GetOrAdd((script.Hash, durability, keys.Length, arguments.Length), _ => new ScriptGroup(script,
             (allKeys, allArguments) => new(EvaluateAsync(script, allKeys, allArguments, durability, CancellationToken.None))));
         await group.CallAsync(_deployment, keys, arguments).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);

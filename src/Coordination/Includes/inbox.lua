@@ -1,8 +1,8 @@
 -- Runs effect(keys, args) once for each event; see Inbox. The effect returns its result and, optionally, false to discard the resulting
 -- events. If the effect itself can detect a second delivery, pass false for 'remember'. The inbox then does not record the event.
 -- KEYS: stream of the event, record of the event, stream of each resulting event, keys of the effect.
--- ARGV: group, entry id, event id ('' if the event is durable), ms to keep the record, number of resulting events. For each resulting
--- event, the number of its field names and values follows, and then these names and values. The arguments of the effect come last.
+-- ARGV: group, entry id, event id ('' if the event is durable), ms to keep the record, number of resulting events. Then, for each resulting
+-- event: a count n, followed by n alternating field names and values. The arguments of the effect come last.
 -- Returns {1, result of the effect}, or {0, false} if the effect had already run.
 --@include event-entry
 -- Returns the values of a list from a position to the end. unpack is much faster than a loop, but fails with 8,000 values or more.

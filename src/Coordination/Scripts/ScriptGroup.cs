@@ -26,8 +26,8 @@ namespace AspireRedis.Coordination;
 /// if there is only one call. All calls must have the same number of keys and the same number of arguments.
 /// </param>
 /// <param name="write">
-/// The function that sends a group for <see cref="DurableWriter.WriteBatchedAsync"/>; otherwise, null. Such writes need no replies, and
-/// wait briefly for other calls to join the group.
+/// The function that sends a group, or null to use the shared connection. If it is set, each call waits briefly for others to join the
+/// group, and the script does not have to return replies.
 /// </param>
 internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValue[], ValueTask<RedisResult>>? write = null)
     : IThreadPoolWorkItem

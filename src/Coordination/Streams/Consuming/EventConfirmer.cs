@@ -12,7 +12,8 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer)
 {
     private static readonly RedisScript s_confirm = RedisScript.Load<EventConfirmer>("confirm-event", repeatable: true);
 
-    // The check also fails if another instance or region has taken over. With an old result, a paused instance would start more handlers.
+    // The check also fails if another instance or region has taken over. If its result never expired, an instance that resumes
+    // after a pause would keep starting handlers.
     private static readonly TimeSpan s_maxAge = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Waits until an event is durable. Returns false if a failover has lost it.</summary>

@@ -277,7 +277,7 @@ internal sealed class GroupReader(
         }
     }
 
-    /// <summary>Waits for <see cref="ConsumerGroupOptions.BatchDelay"/> after a partial batch. Returns true if it has waited.</summary>
+    /// <summary>Waits for <see cref="ConsumerGroupOptions.BatchDelay"/> after a partial batch. Returns true if it waited.</summary>
     private async ValueTask<bool> DelayNextReadAsync(int received, int requested, CancellationToken stopping)
     {
         if (received == 0 || received >= requested || group.Options.BatchDelay == TimeSpan.Zero)
