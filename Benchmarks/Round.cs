@@ -5,6 +5,9 @@ namespace AspireRedis.Benchmarks;
 /// <summary>Repeats an action for a given time.</summary>
 internal static class Round
 {
+    /// <summary>The time that .NET needs to optimize the code of a library call.</summary>
+    public static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);
+
     /// <summary>Returns the duration of each call in milliseconds.</summary>
     /// <param name="concurrency">The number of concurrent callers. Each caller receives its index.</param>
     /// <param name="length">The duration of the round.</param>
@@ -24,6 +27,28 @@ internal static class Round
             return mine;
         })));
         return [.. times.SelectMany(t => t)];
+    }
+
+    /// <summary>
+    /// Measures several actions under the same conditions, and returns the median duration of each in milliseconds. A single caller
+    /// alternates after every call, because its latency can double for a while when the scheduler moves a thread to another core.
+    /// </summary>
+    /// <param name="concurrency">The number of concurrent callers. Each caller receives its index.</param>
+    /// <param name="length">The time for each action.</param>
+    /// <param name="actions">The actions to measure.</param>
+    public static async Task<double[]> MediansAsync(int concurrency, TimeSpan length, params Func<int, Task>[] actions)
+    {
+        if (concurrency == 1)
+        {
+            var times = await InTurnAsync(length * actions.Length, [.. actions.Select(action => (Func<Task>)(() => action(0)))]);
+            return [.. times.Select(Statistics.Median)];
+        }
+        var medians = new double[actions.Length];
+        for (var i = 0; i < actions.Length; i++)
+        {
+            medians[i] = Statistics.Median(await RunAsync(concurrency, length, actions[i]));
+        }
+        return medians;
     }
 
     /// <summary>

@@ -91,16 +91,12 @@ internal static class UncontendedLeases
         string name, string target, int concurrency, TimeSpan round, Func<int, Task> action, Func<int, Task> bare)
     {
         var ratios = new List<double>();
-        // The first interval is a warm-up for the JIT compiler and does not count.
-        for (var turn = 0; turn <= Turns; turn++)
+        await Round.MediansAsync(concurrency, Round.WarmUp, bare, action);
+        for (var turn = 0; turn < Turns; turn++)
         {
-            var bareTime = Statistics.Median(await Round.RunAsync(concurrency, round / 3, bare));
-            var time = Statistics.Median(await Round.RunAsync(concurrency, round / 3, action));
-            if (turn > 0)
-            {
-                ratios.Add(time / bareTime);
-                Console.WriteLine($"  {name} at {concurrency}: p50 {time * 1000:0.0} us, bare {bareTime * 1000:0.0} us");
-            }
+            var times = await Round.MediansAsync(concurrency, round / 3, bare, action);
+            ratios.Add(times[1] / times[0]);
+            Console.WriteLine($"  {name} at {concurrency}: p50 {times[1] * 1000:0.0} us, bare {times[0] * 1000:0.0} us");
         }
         return new Measurement($"{name}{(concurrency == 1 ? "" : concurrency)}.p50.ratio", Statistics.Median(ratios), "1", target);
     }

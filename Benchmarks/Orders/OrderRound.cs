@@ -27,11 +27,12 @@ internal sealed record OrderRound(IReadOnlyList<double> Times, double PerSecond,
     {
         // Without this, the mails and costs of earlier orders would count in this round.
         await system.WaitUntilMailedAsync(before: 0, orders: 0, s_bound);
+        system.ArchiveMails();
         var next = 0;
-        var (mails, services, before) = (system.Mails(), system.ServiceCosts(), await OrderCosts.ReadAsync(system.Server));
+        var (services, before) = (system.ServiceCosts(), await OrderCosts.ReadAsync(system.Server));
         var began = Stopwatch.GetTimestamp();
         var times = await Round.RunAsync(customers, length, _ => system.OrderAsync(url, Interlocked.Increment(ref next) % Products));
-        await system.WaitUntilMailedAsync(mails, url == system.Ours ? times.Count : 0, s_bound);
+        await system.WaitUntilMailedAsync(before: 0, url == system.Ours ? times.Count : 0, s_bound);
         var elapsed = Stopwatch.GetElapsedTime(began);
         var after = await OrderCosts.ReadAsync(system.Server);
         double orders = times.Count;

@@ -47,11 +47,13 @@ internal sealed class OrderSystem : IAsyncDisposable
                 },
             },
         };
-        _environment = ShopServices.Environment(connectionString, [_orders], [_inventory], _mails);
+        _environment = ShopServices.Environment(connectionString, [_orders], [_inventory], Directory.CreateDirectory(Outbox).FullName);
         _environment["Orders__Durability"] = _environment["Reservations__Durability"] = _environment["Mail__Durability"] = durability;
         _environment["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
         _environment["RateLimits__orders__TokenLimit"] = _environment["RateLimits__orders__TokensPerPeriod"]
             = RateLimit.ToString(CultureInfo.InvariantCulture);
+        // There is no load balancer that needs time to notice a shutdown.
+        _environment["Drain__For"] = "00:00:00";
         ShopServices.RunAsDeployed(_environment);
         Customers = new HttpClient(new SocketsHttpHandler { MaxConnectionsPerServer = 256 });
     }
@@ -78,6 +80,8 @@ internal sealed class OrderSystem : IAsyncDisposable
 
     /// <summary>Gets the options of the region in which the services can run.</summary>
     public RegionOptions Region { get; }
+
+    private string Outbox => Path.Combine(_mails, "outbox");
 
     /// <summary>Starts the services on a Sentinel deployment.</summary>
     /// <param name="suite">The suite that runs the services for comparison, or null to leave them out.</param>
@@ -221,7 +225,14 @@ internal sealed class OrderSystem : IAsyncDisposable
         return (service.Name, process.TotalProcessorTime.TotalSeconds);
     })];
 
-    public int Mails() => Directory.EnumerateFiles(_mails, "*.eml").Count();
+    public int Mails() => Directory.EnumerateFiles(Outbox, "*.eml").Count();
+
+    /// <summary>Empties the mail folder. Otherwise, counting the mails would take longer in each round, and lower its result.</summary>
+    public void ArchiveMails()
+    {
+        Directory.Move(Outbox, Path.Combine(_mails, Path.GetRandomFileName()));
+        Directory.CreateDirectory(Outbox);
+    }
 
     public async ValueTask DisposeAsync()
     {

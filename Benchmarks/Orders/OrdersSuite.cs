@@ -169,6 +169,10 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             Console.WriteLine($"  the first order after a start: {first[^1]:0} ms");
         }
         measurements.Add(new("orders.first.ratio", Statistics.Median(first) / Statistics.Median(single), "1", "at most 5"));
+        if (quick)
+        {
+            return;
+        }
 
         // Measures with and without the exporter in turns, so that other work on the machine affects both equally.
         var exported = new Dictionary<string, List<double>>();
@@ -191,7 +195,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
 
         await Round.RunAsync(Customers, round, OursAsync);
         var few = Statistics.Median(await Round.RunAsync(1, round, WideAsync(1000)));
-        foreach (var products in quick ? (int[])[1_000_000] : [100_000, 1_000_000])
+        foreach (var products in (int[])[100_000, 1_000_000])
         {
             await system.AddProductsAsync(1000, products - 1000);
             var many = Statistics.Median(await Round.RunAsync(1, round, WideAsync(products)));

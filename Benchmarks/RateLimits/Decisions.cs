@@ -18,32 +18,27 @@ internal static class Decisions
         await using var client = await LimitClient.ConnectAsync(connectionString);
         await client.PrepareAsync();
         var limiters = Enumerable.Range(0, concurrency).Select(i => kind.Create(client, $"decisions-{concurrency}-{i}", Permits, s_time)).ToList();
-        await Round.RunAsync(concurrency, round, client.CountAsync);
-        await Round.RunAsync(concurrency, round, DecideAsync);
-        List<double> ratios = [], overheads = [], rates = [];
+        var own = kind.Limit?.Invoke(Permits, s_time);
+        Func<int, Task>[] actions = own is null ? [client.CountAsync, DecideAsync]
+            : [client.CountAsync, DecideAsync, worker => client.CallAsync(own, worker)];
+        await Round.MediansAsync(concurrency, Round.WarmUp, actions);
+        List<double> ratios = [], overheads = [];
         for (var i = 0; i < 5; i++)
         {
-            var bare = await Round.RunAsync(concurrency, round, client.CountAsync);
-            var decided = await Round.RunAsync(concurrency, round, DecideAsync);
-            var (bareMs, decidedMs) = (Statistics.Median(bare), Statistics.Median(decided));
-            Console.WriteLine($"  {kind.Name} at {concurrency}: decision p50 {decidedMs * 1000:0} us, script call {bareMs * 1000:0} us");
-            ratios.Add(decidedMs / bareMs);
-            if (kind.Limit is { } limit)
-            {
-                var own = limit(Permits, s_time);
-                var called = await Round.RunAsync(concurrency, round, worker => client.CallAsync(own, worker));
-                overheads.Add(decidedMs / Statistics.Median(called));
-            }
-            rates.Add(decided.Count / round.TotalSeconds);
+            var times = await Round.MediansAsync(concurrency, round, actions);
+            Console.WriteLine($"  {kind.Name} at {concurrency}: decision p50 {times[1] * 1000:0} us, script call {times[0] * 1000:0} us");
+            ratios.Add(times[1] / times[0]);
+            overheads.Add(times[1] / times[^1]);
         }
+        var rate = (await Round.RunAsync(concurrency, round, DecideAsync)).Count / round.TotalSeconds;
         limiters.ForEach(l => l.Dispose());
         var at = concurrency == 1 ? "" : $".c{concurrency}";
         List<Measurement> measurements = [new($"{kind.Name}.p50.ratio{at}", Statistics.Median(ratios), "1", target)];
-        if (overheads.Count > 0)
+        if (own is not null)
         {
             measurements.Add(new($"{kind.Name}.own_script.p50.ratio{at}", Statistics.Median(overheads), "1", ""));
         }
-        measurements.Add(new($"{kind.Name}.rate{at}", Statistics.Median(rates), "1/s", "reported"));
+        measurements.Add(new($"{kind.Name}.rate{at}", rate, "1/s", "reported"));
         return measurements;
 
         async Task DecideAsync(int worker)

@@ -16,8 +16,6 @@ internal static class RateLimitRounds
         await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
             deleteDirectory: true);
         List<Measurement> measurements = [];
-        // This call is a warm-up for the JIT compiler. Its result does not count.
-        await Decisions.RunAsync(topology.ConnectionString, LimitKind.TokenBucket, 1, round, "");
         foreach (var concurrency in new[] { 1, 50 })
         {
             foreach (var kind in new[] { LimitKind.TokenBucket, LimitKind.FixedWindow, LimitKind.SlidingWindow })
