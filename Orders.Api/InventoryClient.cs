@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Orders.Placing;
 using Microsoft.AspNetCore.Mvc;
@@ -11,15 +12,16 @@ internal sealed class InventoryClient(IHttpClientFactory clients)
 {
     public const string Service = "inventory-api";
 
+    // One client is enough for the lifetime of the service, because its handler replaces old connections by itself.
+    private readonly HttpClient _http = clients.CreateClient(Service);
+
     /// <summary>Reserves either all items or none.</summary>
     /// <returns>The reservation, or the reason why Inventory.Api rejected the request.</returns>
     public async Task<(Reservation? Reservation, ProblemDetails? Refusal)> ReserveAsync(
         string orderId, IEnumerable<PlaceOrderLine> lines, CancellationToken cancellationToken)
     {
-        using var http = clients.CreateClient(Service);
-        using var response = await http.PutAsJsonAsync(new Uri($"/reservations/{orderId}", UriKind.Relative),
-            new ReservationRequest([.. lines.Select(l => new ReservationLine(l.Sku, l.Quantity!.Value, l.ExpectedPrice))]),
-            cancellationToken);
+        using var response = await PutAsync(
+            $"/reservations/{orderId}", lines.Select(l => new ReservationLine(l.Sku, l.Quantity!.Value, l.ExpectedPrice)), cancellationToken);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
         {
             return (null, await response.Content.ReadFromJsonAsync<ProblemDetails>(cancellationToken));
@@ -31,19 +33,25 @@ internal sealed class InventoryClient(IHttpClientFactory clients)
     /// <summary>Returns the items of a declined order to stock.</summary>
     public async Task ReturnAsync(Order order, CancellationToken cancellationToken)
     {
-        using var http = clients.CreateClient(Service);
-        using var response = await http.PutAsJsonAsync(new Uri($"/reservations/{order.OrderId}/return", UriKind.Relative),
-            new ReservationRequest([.. order.Lines.Select(l => new ReservationLine(l.Sku, l.Quantity))]), cancellationToken);
+        using var response = await PutAsync(
+            $"/reservations/{order.OrderId}/return", order.Lines.Select(l => new ReservationLine(l.Sku, l.Quantity)), cancellationToken);
         response.EnsureSuccessStatusCode();
     }
 
     /// <summary>Returns the first products.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {
-        using var http = clients.CreateClient(Service);
-        var page = await http.GetFromJsonAsync<ProductPage>(
+        var page = await _http.GetFromJsonAsync<ProductPage>(
             new Uri(string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}"), UriKind.Relative));
         return [.. page!.Products.Select(product => product.Sku)];
+    }
+
+    private Task<HttpResponseMessage> PutAsync(string path, IEnumerable<ReservationLine> lines, CancellationToken cancellationToken)
+    {
+        // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
+        var body = new ByteArrayContent(JsonSerializer.SerializeToUtf8Bytes(new ReservationRequest([.. lines]), JsonSerializerOptions.Web));
+        body.Headers.ContentType = new("application/json");
+        return _http.PutAsync(new Uri(path, UriKind.Relative), body, cancellationToken);
     }
 
     private sealed record ProductPage(IReadOnlyList<Product> Products);

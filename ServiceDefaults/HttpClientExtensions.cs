@@ -37,8 +37,13 @@ public static class HttpClientExtensions
         {
             // Traces already record each request.
             http.RemoveAllLoggers();
-            // The address of a container that was just stopped does not respond at all.
-            http.UseSocketsHttpHandler(static (handler, _) => handler.ConnectTimeout = TimeSpan.FromSeconds(2));
+            http.UseSocketsHttpHandler(static (handler, _) =>
+            {
+                // The address of a container that was just stopped does not respond at all.
+                handler.ConnectTimeout = TimeSpan.FromSeconds(2);
+                // The services use neither cookies nor redirects, and checking for them costs time in every request.
+                handler.UseCookies = handler.AllowAutoRedirect = false;
+            });
             http.AddResilienceHandler("request", static request =>
             {
                 var retry = new HttpRetryStrategyOptions
