@@ -18,6 +18,16 @@ public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
+    public void Script_from_text_can_include_a_library_script()
+    {
+        var script = RedisScript.FromText("inline", "--@include fencing\nreturn 1", repeatable: true);
+
+        Assert.Equal(("inline", true), (script.Name, script.Repeatable));
+        Assert.Contains("local function fencing_accepts", script.Text, StringComparison.Ordinal);
+        Assert.Throws<ArgumentException>("text", () => RedisScript.FromText("empty", " "));
+    }
+
+    [Fact]
     public void A_script_that_is_not_embedded_is_named()
     {
         var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("missing"));

@@ -21,11 +21,17 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
         });
         using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = s_bound };
         await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var database = connection.GetDatabase();
 
-        var answers = await Task.WhenAll(Enumerable.Range(0, 2).Select(_ => http.PostAsync("/import", null)));
+        var inspection = http.PostAsync("/inspect", null);
+        await Eventually.HoldsAsync(async () => Assert.True(await database.KeyExistsAsync("lock:sofa")), "the inspection holds the lock");
+        var answers = await Task.WhenAll(Enumerable.Range(0, 2).Select(n => http.PostAsync($"/buy?buyer={n}", null)));
 
+        Assert.False(await database.KeyExistsAsync("lock:sofa"), "The buyers did not wait for the inspection.");
+        Assert.True((await inspection).IsSuccessStatusCode);
         var texts = await Task.WhenAll(answers.Select(a => a.Content.ReadAsStringAsync()));
-        Assert.Equal(["Another import is running.", "The import is complete."], texts.Order(StringComparer.Ordinal));
+        Assert.Equal(["Sold out.", "The sofa is yours."], texts.Order(StringComparer.Ordinal));
     }
 
     [Fact]

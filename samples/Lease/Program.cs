@@ -1,20 +1,21 @@
 using AspireRedis.Client;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Locking;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.
 var app = builder.Build();
 
-app.MapPost("/import", async (ILeaseProvider locks) =>
+// RunAsync waits for the lock, and then runs the script. If the lock is free, this takes one round trip to Redis.
+var sell = RedisScript.FromText("sell", "return redis.call('SETNX', KEYS[1], ARGV[1])");
+app.MapPost("/buy", async (RedisLeaseProvider locks, string buyer)
+    => (bool)await locks.RunAsync("lock:sofa", sell, ["sofa:buyer"], [buyer]) ? "The sofa is yours." : "Sold out.");
+
+// For longer work, acquire a lease: a lock that renews itself, and expires if your process dies.
+app.MapPost("/inspect", async (RedisLeaseProvider locks) =>
 {
-    // A lease is a lock that renews itself, and expires if your process dies.
-    await using var import = await locks.TryAcquireAsync("price-import");
-    if (import is null)
-    {
-        return "Another import is running.";
-    }
-    await Task.Delay(5000, import.LostToken);   // Your import goes here. If the lock is lost, this token is cancelled.
-    return "The import is complete.";
+    await using var lease = await locks.AcquireAsync("lock:sofa");
+    await Task.Delay(5000, lease.LostToken);   // Your work goes here. If the lock is lost, this token is cancelled.
 });
 
 app.Run();

@@ -5,7 +5,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A Lua script from an embedded <c>.lua</c> file. Redis runs it atomically.</summary>
+/// <summary>A Lua script, from an embedded <c>.lua</c> file or from a string. Redis runs it atomically.</summary>
 /// <remarks>
 /// A line <c>--@include NAME</c> inserts the script <c>NAME.lua</c> of this library. For example, <c>--@include fencing</c> lets your own
 /// script check fencing tokens.
@@ -34,7 +34,7 @@ public sealed class RedisScript
         Hash = Convert.ToHexStringLower(_hash);
     }
 
-    /// <summary>Gets the file name without its extension. It appears in errors and traces.</summary>
+    /// <summary>Gets the name that appears in errors and traces. For a file, this is the file name without its extension.</summary>
     public string Name { get; }
 
     /// <summary>Gets the Lua code that is sent to the server, with all includes inserted.</summary>
@@ -88,6 +88,22 @@ public sealed class RedisScript
         ArgumentNullException.ThrowIfNull(owner);
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
         return new RedisScript(name, Expand(Read(owner, name)), repeatable);
+    }
+
+    /// <summary>Creates a script from its Lua code.</summary>
+    /// <remarks>
+    /// Create each script once, and pass changing values as arguments. Redis keeps each distinct script in memory.
+    /// </remarks>
+    /// <param name="name">The name for errors and traces.</param>
+    /// <param name="text">The Lua code.</param>
+    /// <param name="repeatable">The value of <see cref="Repeatable"/>. The default is false.</param>
+    /// <exception cref="ArgumentException">The name or the code is empty.</exception>
+    /// <exception cref="InvalidOperationException">The code includes a script that does not exist.</exception>
+    public static RedisScript FromText(string name, string text, bool repeatable = false)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        ArgumentException.ThrowIfNullOrWhiteSpace(text);
+        return new RedisScript(name, Expand(text), repeatable);
     }
 
     private RedisScript Behind(string name) => new(Name, Prepend(Include(name), Text), Repeatable);
