@@ -28,6 +28,7 @@ builder.Services.AddSingleton<ProductStore>();
 builder.Services.AddSingleton<ProductFeed>();
 builder.Services.AddSingleton<ReservationStore>();
 builder.Services.AddSingleton<ReservationService>();
+builder.Services.AddSingleton<IWarmUp, ReservationWarmUp>();
 builder.Services.AddHostedService<ReservationReaper>();
 builder.Services.AddServiceClient(OrdersClient.Service);
 builder.Services.AddSingleton<IOrders, OrdersClient>();

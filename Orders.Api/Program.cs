@@ -30,6 +30,7 @@ builder.Services.AddServiceClient(InventoryClient.Service);
 builder.Services.AddSingleton<InventoryClient>();
 builder.Services.AddSingleton<IdempotencyKeys>();
 builder.Services.AddSingleton<OrderPlacement>();
+builder.Services.AddSingleton<IWarmUp, OrderWarmUp>();
 builder.Services.AddSingleton<SystemView>();
 
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();

@@ -34,6 +34,7 @@ public static class ServiceDefaultsExtensions
         builder.AddAccessControl();
         builder.AddProblemDetailsDefaults();
         builder.AddRequestLimits();
+        builder.Services.AddSingleton(provider => new WarmUp(provider));
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
         builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [Live]);
@@ -45,6 +46,7 @@ public static class ServiceDefaultsExtensions
     public static void UseServiceDefaults(this WebApplication app)
     {
         ArgumentNullException.ThrowIfNull(app);
+        app.Use(pipeline => app.Services.GetRequiredService<WarmUp>().Pipeline = pipeline);
         app.UseProblemDetailsDefaults();
         app.Use(AcceptHead);
         app.UseRouting();
@@ -137,8 +139,13 @@ public static class ServiceDefaultsExtensions
     internal static bool IsProbe(HttpContext context) => context.Request.Path == "/health" || context.Request.Path == "/alive";
 
     /// <summary>Writes the overall status and, for operators, the result of each check.</summary>
-    private static Task WriteReportAsync(HttpContext context, HealthReport report)
-        => context.Response.WriteAsJsonAsync(new
+    private static async Task WriteReportAsync(HttpContext context, HealthReport report)
+    {
+        if (report.Status != HealthStatus.Unhealthy)
+        {
+            await context.RequestServices.GetRequiredService<WarmUp>().RunOnceAsync();
+        }
+        await context.Response.WriteAsJsonAsync(new
         {
             Status = $"{report.Status}",
             Checks = !context.User.Has(Permissions.Operator) ? null : report.Entries.ToDictionary(entry => entry.Key, entry => new
@@ -147,6 +154,7 @@ public static class ServiceDefaultsExtensions
                 Data = entry.Value.Data.ToDictionary(item => item.Key, item => $"{item.Value}"),
             }),
         });
+    }
 
     /// <summary>
     /// Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body. Live streams still get 405: their response

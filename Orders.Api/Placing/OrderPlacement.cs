@@ -93,7 +93,7 @@ internal sealed class OrderPlacement(
         return Refuse(StatusCodes.Status503ServiceUnavailable, null, "Failover", "A Redis failover is in progress. Try again.");
     }
 
-    private static Created<PlacedOrder> Created(Order order, Durability level)
+    public static Created<PlacedOrder> Created(Order order, Durability level)
         => TypedResults.Created($"/orders/{order.OrderId}",
             new PlacedOrder(order.OrderId, OrderStatus.Placed, order.Total, level.ToString().ToLowerInvariant()));
 

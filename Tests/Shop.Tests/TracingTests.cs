@@ -36,7 +36,7 @@ public sealed class TracedShop : IAsyncLifetime
         {
             environment[name] = value;
         }
-        // Records every span, as the AppHost does.
+        // Records every span, even if its parent is not recorded.
         environment["OTEL_TRACES_SAMPLER"] = "always_on";
         foreach (var (project, url) in new[]
         {
