@@ -37,6 +37,17 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     }
 
     [Fact]
+    public async Task Error_of_the_script_is_not_mistaken_for_a_held_lease()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var script = RedisScript.FromText("rent", "redis.call('INCR', KEYS[1]) return redis.error_reply('LEASED the flat has a tenant')");
+
+        await Assert.ThrowsAsync<RedisServerException>(() => client.Leases.RunAsync("flat", script, ["runs:{flat}"], []).WaitAsync(s_bound));
+
+        Assert.Equal(1, (int)await client.Database.StringGetAsync("runs:{flat}"));
+    }
+
+    [Fact]
     public async Task Script_waits_for_the_holder_and_releases_the_lease()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -42,7 +42,8 @@ public sealed class GuardedScriptTests(DurableWriterTests.Pair redis) : IClassFi
             RedisChannel.Literal($"lease-wake:{owner[..32]}"), $"{owner} {(long)waiter.Score} 60000 lost");
 
         await Eventually.TrueAsync(
-            async () => ((string)(await client.Database.ExecuteAsync("INFO", "errorstats"))!).Contains("errorstat_LEASED:count=1"),
+            async () => ((string)(await client.Database.ExecuteAsync("INFO", "errorstats"))!)
+                .Contains("errorstat_ASPIREREDIS_LEASED:count=1"),
             "the server rejects the script");
         await client.UntilQueuedAsync("lost", 1);
         Assert.False(await client.Database.KeyExistsAsync("record:{lost}"));

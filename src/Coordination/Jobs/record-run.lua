@@ -3,7 +3,7 @@
 -- time in µs.
 --@include fencing
 --@include server-us
-if not fencing_accepts(KEYS[1], ARGV[1]) then return redis.error_reply('FENCED another instance runs the job') end
+if not fencing_accepts(KEYS[1], ARGV[1]) then return redis.error_reply('ASPIREREDIS_FENCED another instance runs the job') end
 if ARGV[2] then redis.call('HSET', KEYS[1], unpack(ARGV, 2)) end
 local record = redis.call('HMGET', KEYS[1], 'occurrence', 'attempts', 'paused', 'requested')
 record[5] = server_us()

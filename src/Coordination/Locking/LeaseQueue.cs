@@ -123,7 +123,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     : await _durable!.EvaluateAsync(script.Leased, allKeys, allArguments, durability, cancellationToken)
                         .ConfigureAwait(false);
             }
-            catch (RedisServerException e) when (e.HasCode("LEASED"))
+            catch (RedisServerException e) when (e.HasCode("ASPIREREDIS_LEASED"))
             {
                 // Another client holds one of the leases, or this call has just lost one. The script did not run.
                 mustAcquire = true;

@@ -48,13 +48,13 @@ public sealed class RedisScript
 
     /// <summary>
     /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last key, and a fencing
-    /// token as the last argument. If the fence has recorded a higher token, the server returns the error <c>FENCED</c>.
+    /// token as the last argument. If the fence has recorded a higher token, the server returns the error <c>ASPIREREDIS_FENCED</c>.
     /// </summary>
     internal RedisScript Fenced => _fenced ??= Behind("fence-first");
 
     /// <summary>
     /// Gets the same script with the check from <c>lease-first.lua</c>, which describes the additional keys and arguments. If another
-    /// client holds a lease or is waiting for it, the server returns the error <c>LEASED</c>.
+    /// client holds a lease or is waiting for it, the server returns the error <c>ASPIREREDIS_LEASED</c>.
     /// </summary>
     internal RedisScript Leased => _leased
         ??= (Text.Contains("fencing_token", StringComparison.Ordinal) ? Behind("lease-token") : this).Behind("lease-first");

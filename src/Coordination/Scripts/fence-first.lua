@@ -3,6 +3,6 @@
 do
 --@include fencing
   if not fencing_accepts(table.remove(KEYS), table.remove(ARGV)) then
-    return redis.error_reply('FENCED another instance has taken over')
+    return redis.error_reply('ASPIREREDIS_FENCED another instance has taken over')
   end
 end

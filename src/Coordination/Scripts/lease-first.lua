@@ -17,6 +17,7 @@ for i = table.remove(ARGV), 1, -1 do
     local value, own, predecessor = redis.call('GET', lease), string.match(lease_holders[i], '^(%S+) ?(%S*)$')
     is_allowed = value == own or (value and predecessor ~= '' and string.match(value, '^[^:]*') == predecessor)
   end
-  if not is_allowed then return redis.error_reply('LEASED another client holds the lease or is waiting for it') end
+  -- The client runs the script again after this error. The prefix ensures that it is not confused with an error of the actual script.
+  if not is_allowed then return redis.error_reply('ASPIREREDIS_LEASED another client holds the lease or is waiting for it') end
   lease_queues[i] = queue
 end

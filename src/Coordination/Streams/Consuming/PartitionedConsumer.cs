@@ -237,7 +237,7 @@ internal sealed class PartitionFence(string key, long token, string resource)
         {
             return await evaluateAsync(script.Fenced, [.. keys, fence.Key], [.. arguments, fence.Token]).ConfigureAwait(false);
         }
-        catch (RedisServerException e) when (e.HasCode("FENCED"))
+        catch (RedisServerException e) when (e.HasCode("ASPIREREDIS_FENCED"))
         {
             fence.WasRefused = true;
             fence.Lose();
