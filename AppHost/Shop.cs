@@ -38,9 +38,9 @@ internal sealed record Shop(
             service.WithoutHttpsCertificate().WithHttpHealthCheck("/health").WithEnvironment(
                 ShopPartitions.Setting.Replace(":", "__", StringComparison.Ordinal),
                 partitions.Count.ToString(CultureInfo.InvariantCulture));
-            // With Aspire's default, always_on, the dashboard would show the requests with which Orders.Api warms up.
-            service.WithEnvironment("OTEL_TRACES_SAMPLER", "parentbased_always_on");
         }
+        // With Aspire's default, always_on, the dashboard would show the warm-up requests from Orders.Api.
+        inventory.WithEnvironment("OTEL_TRACES_SAMPLER", "parentbased_always_on");
         orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page");
         foreach (var api in new[] { inventory, orders })
         {

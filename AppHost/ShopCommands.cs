@@ -16,7 +16,7 @@ internal static class ShopCommands
         ("chair", "Chair", 49.90m, 100), ("table", "Table", 199.00m, 20), ("lamp", "Lamp", 24.50m, 200), ("sofa", "Sofa", 899.00m, 3),
     ];
 
-    // The AppHost records no traces. If it sent its trace context, the services would not record these requests either.
+    // The AppHost records no traces. If it sent its trace context, Inventory.Api would not record these requests either.
     private static readonly HttpClient s_http = new(new SocketsHttpHandler { ActivityHeadersPropagator = null });
 
     /// <summary>Adds the <c>seed</c> command, which stores four products with their stock.</summary>

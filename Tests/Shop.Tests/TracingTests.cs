@@ -36,7 +36,7 @@ public sealed class TracedShop : IAsyncLifetime
         {
             environment[name] = value;
         }
-        // Records every span, even if its parent is not recorded.
+        // Records every span, as Aspire does by default.
         environment["OTEL_TRACES_SAMPLER"] = "always_on";
         foreach (var (project, url) in new[]
         {

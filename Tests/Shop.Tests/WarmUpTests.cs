@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using AspireRedis.Coordination;
 using AspireRedis.Orders;
+using AspireRedis.ServiceDefaults;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 
@@ -27,17 +28,24 @@ public sealed class WarmUpTests
     }
 
     [Fact]
-    public async Task Orders_Api_becomes_healthy_although_Inventory_Api_hangs()
+    public async Task Hanging_warm_up_does_not_delay_health_and_is_cancelled_by_a_shutdown()
     {
         await using var shop = await ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 }, SingleServerShopFixture.Settings);
         // Accepts connections, but never responds.
         using var hanging = new TcpListener(IPAddress.Loopback, 0);
         hanging.Start();
 
-        await using var orders = await shop.StartAnotherAsync(
-            ShopSystem.OrdersApi, KeyValuePair.Create("services__inventory-api__http__0", (string?)$"http://{hanging.LocalEndpoint}"));
-
+        await using var orders = await shop.StartProcessAsync(ShopSystem.OrdersApi, new KeyValuePair<string, string?>[]
+        {
+            new("services__inventory-api__http__0", $"http://{hanging.LocalEndpoint}"),
+            new($"Logging__LogLevel__{typeof(WarmUp).FullName}", "Debug"),
+        });
         await Eventually.TrueAsync(hanging.Pending, "the warm-up has connected");
-        Assert.DoesNotContain("was answered with 503", orders.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("The warm-up failed", orders.Output, StringComparison.Ordinal);
+        await orders.StopAsync();
+
+        await orders.WaitForOutputAsync("CanceledException");
+        Assert.DoesNotContain("POST /orders", orders.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("unhandled exception", orders.Output, StringComparison.Ordinal);
     }
 }
