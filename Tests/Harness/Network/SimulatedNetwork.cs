@@ -25,6 +25,7 @@ public sealed class SimulatedNetwork : IAsyncDisposable
     private readonly Dictionary<string, Func<int?>> _processes = [];
     private readonly List<Cutting> _cuts = [];
     private readonly List<TcpListener> _listeners = [];
+    private readonly SemaphoreSlim _identifying = new(1);
     private readonly HashSet<ProxiedConnection> _connections = [];
     private readonly CancellationTokenSource _stopping = new();
     private TaskCompletionSource _changed = NewSignal();
@@ -110,6 +111,7 @@ public sealed class SimulatedNetwork : IAsyncDisposable
 
         await Task.WhenAll(connections.Select(c => c.Completion));
         _stopping.Dispose();
+        _identifying.Dispose();
     }
 
     /// <summary>Waits until no cut blocks the connection.</summary>
@@ -128,7 +130,10 @@ public sealed class SimulatedNetwork : IAsyncDisposable
             }
 
             // Reading /proc is expensive, so do it outside the lock, and only if a cut may affect the connection.
-            Identify([connection]);
+            if (connection.Source is null)
+            {
+                await IdentifyNewConnectionsAsync(connection, cancellationToken);
+            }
             lock (_gate)
             {
                 if (!_cuts.Exists(c => c.Separates(connection.Source!, connection.Target)))
@@ -138,6 +143,29 @@ public sealed class SimulatedNetwork : IAsyncDisposable
             }
 
             await changed.WaitAsync(cancellationToken);
+        }
+    }
+
+    /// <summary>
+    /// Identifies a connection, together with all others that are waiting for this. When many clients reconnect during a cut, one pass for
+    /// each of them would occupy all threads and stall every link.
+    /// </summary>
+    private async Task IdentifyNewConnectionsAsync(ProxiedConnection connection, CancellationToken cancellationToken)
+    {
+        await _identifying.WaitAsync(cancellationToken);
+        try
+        {
+            List<ProxiedConnection> concerned;
+            lock (_gate)
+            {
+                concerned = connection.Source is null ? [.. _connections.Where(c => c.Target == connection.Target)] : [];
+            }
+
+            Identify(concerned);
+        }
+        finally
+        {
+            _identifying.Release();
         }
     }
 
