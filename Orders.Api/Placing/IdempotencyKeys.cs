@@ -34,9 +34,10 @@ internal sealed class IdempotencyKeys(RedisDeployment redis, DurableWriter write
     /// <param name="request">The request.</param>
     /// <param name="key">The value of the header, or null if there is none.</param>
     /// <param name="orderId">The order ID to use if this is the first request with the key.</param>
+    /// <param name="waitForReplicas">true to wait until the claim is durable, because no order will follow it.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public async Task<IdempotencyClaim> ClaimAsync(
-        PlaceOrderRequest request, string? key, string orderId, CancellationToken cancellationToken)
+        PlaceOrderRequest request, string? key, string orderId, bool waitForReplicas, CancellationToken cancellationToken)
     {
         if (key is null)
         {
@@ -47,7 +48,7 @@ internal sealed class IdempotencyKeys(RedisDeployment redis, DurableWriter write
         RedisKey name = $"idempotency:{{{Hash(Encoding.UTF8.GetBytes($"{request.UserId.Length}:{request.UserId}:{key}"))}}}";
         // With a single primary, the claim becomes durable together with its order. In a cluster, the order may be on another primary.
         var reply = await writer.EvaluateAsync(s_claim, [name], [orderId, hash, (long)s_unplacedWindow.TotalMilliseconds],
-            redis.IsCluster ? options.Value.Durability : Durability.Memory, cancellationToken);
+            waitForReplicas || redis.IsCluster ? options.Value.Durability : Durability.Memory, cancellationToken);
         return new IdempotencyClaim(name, (string)reply[0]!, IsFirst: (int)reply[2] == 1, IsSameRequest: (string?)reply[1] == hash);
     }
 

@@ -50,7 +50,7 @@ internal sealed class OrderPlacement(
         var level = durability is null ? options.Value.Durability : Durability.Region;
 
         // 1. Repeated requests with the same key refer to the same order.
-        var claim = await keys.ClaimAsync(request, idempotencyKey, OrderId.New(), cancellationToken);
+        var claim = await keys.ClaimAsync(request, idempotencyKey, OrderId.New(), waitForReplicas: false, cancellationToken);
         if (!claim.IsSameRequest)
         {
             return Refuse(StatusCodes.Status422UnprocessableEntity, ProblemTypes.IdempotencyKeyReused, "Idempotency key reused",
@@ -69,7 +69,12 @@ internal sealed class OrderPlacement(
             var (reservation, refusal) = await inventory.ReserveAsync(claim.OrderId, request.Lines, CancellationToken.None);
             if (reservation is null)
             {
-                return TypedResults.Problem(refusal!);
+                // During a failover, the refusal may come from a server that lacks the order of an earlier request with this key. Such a
+                // server has no replicas, so this claim fails. Without it, the customer would get "out of stock" for an order that exists.
+                claim = await keys.ClaimAsync(request, idempotencyKey, claim.OrderId, waitForReplicas: true, cancellationToken);
+                return claim is { IsFirst: false, IsSameRequest: true }
+                    && await orders.FindPlacedAsync(claim.OrderId, level, cancellationToken) is { } placed
+                    ? Created(placed, level) : TypedResults.Problem(refusal!);
             }
 
             // 3. A single script stores the order and publishes its event. If the script fails, the reservation expires after a while.
@@ -88,7 +93,7 @@ internal sealed class OrderPlacement(
             }
 
             // A failover lost the reservation or the idempotency key, so both are written again.
-            claim = await keys.ClaimAsync(request, idempotencyKey, claim.OrderId, CancellationToken.None);
+            claim = await keys.ClaimAsync(request, idempotencyKey, claim.OrderId, waitForReplicas: false, CancellationToken.None);
         }
         return Refuse(StatusCodes.Status503ServiceUnavailable, null, "Failover", "A Redis failover is in progress. Try again.");
     }

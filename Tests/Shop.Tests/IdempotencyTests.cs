@@ -91,6 +91,26 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
     }
 
     [Fact]
+    public async Task Refused_request_returns_the_order_that_its_key_has_placed_meanwhile()
+    {
+        var sku = await _shop.NewProductAsync(stock: 0);
+        var key = Guid.NewGuid().ToString();
+        await using var inventory = await StuckInventory.StartAsync(_shop.InventoryUrl);
+        await using var slow = await _shop.StartAnotherAsync(
+            ShopSystem.OrdersApi, KeyValuePair.Create("services__inventory-api__http__0", (string?)inventory.Url));
+        OrderAnswer? placed = null;
+        inventory.OnReserved = async _ =>
+        {
+            await _shop.PutProductAsync(sku, stock: 1);
+            placed = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
+        };
+
+        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key, slow.Http);
+
+        Assert.Equal(placed?.OrderId, answer.OrderId);
+    }
+
+    [Fact]
     public async Task A_declined_order_keeps_its_key()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 20_000);

@@ -46,6 +46,29 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
     }
 
     [Fact]
+    public async Task Primary_without_replicas_does_not_refuse_an_order_that_has_a_key()
+    {
+        var sku = await _shop.NewProductAsync(stock: 0);
+        var key = Guid.NewGuid().ToString();
+        var replicas = await ReplicasAsync();
+
+        replicas.ForEach(replica => replica.Freeze());
+        try
+        {
+            using var uncertain = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
+            await uncertain.AssertProblemAsync(HttpStatusCode.ServiceUnavailable);
+        }
+        finally
+        {
+            replicas.ForEach(replica => replica.Thaw());
+        }
+        await _shop.Redis.WaitUntilCompleteAsync();
+
+        using var refused = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
+        await refused.AssertProblemAsync(HttpStatusCode.Conflict);
+    }
+
+    [Fact]
     public async Task Order_without_a_replica_is_answered_503_and_placed_once_after_a_retry()
     {
         var sku = await _shop.NewProductAsync(stock: 5);

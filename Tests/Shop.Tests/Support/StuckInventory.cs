@@ -1,3 +1,4 @@
+using System.Net;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -20,7 +21,7 @@ internal sealed class StuckInventory : IAsyncDisposable
         app.MapPut("/reservations/{orderId}/return", StayAsync);
     }
 
-    /// <summary>Gets or sets a function that runs after a reservation was made and before the caller receives the response.</summary>
+    /// <summary>Gets or sets a function that runs after Inventory.Api has responded and before the caller receives the response.</summary>
     public Func<string, Task> OnReserved { get; set; } = _ => Task.CompletedTask;
 
     public string Url => _app.Urls.Single();
@@ -50,7 +51,11 @@ internal sealed class StuckInventory : IAsyncDisposable
         using var body = new StreamContent(context.Request.Body);
         body.Headers.Add("Content-Type", context.Request.ContentType);
         using var response = await _inventory.PutAsync(new Uri(context.Request.Path, UriKind.Relative), body, context.RequestAborted);
-        await OnReserved((string)context.Request.RouteValues["orderId"]!);
+        // Ignores the warm-up of Orders.Api, which asks for unknown products and may still be running on a busy machine.
+        if (response.StatusCode != HttpStatusCode.NotFound)
+        {
+            await OnReserved((string)context.Request.RouteValues["orderId"]!);
+        }
         context.Response.StatusCode = (int)response.StatusCode;
         context.Response.ContentType = response.Content.Headers.ContentType?.ToString();
         await response.Content.CopyToAsync(context.Response.Body, context.RequestAborted);
