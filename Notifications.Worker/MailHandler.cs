@@ -49,7 +49,7 @@ internal sealed class MailHandler(
                 throw;
             }
         }
-        logger.LogDebug("Sent email {MessageId} about order {OrderId}.", mail.MessageId, orderId);
+        logger.LogInformation("Sent email {MessageId} about order {OrderId}.", mail.MessageId, orderId);
         var mailedAt = clock.GetUtcNow().ToUnixTimeMilliseconds();
         while (true)
         {
