@@ -108,6 +108,36 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     }
 
     [Fact]
+    public async Task Lost_event_that_returns_with_the_same_entry_id_stays_pending()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter();
+        var topic = Numbered.Topic("durable-returned");
+        var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
+            TimeProvider.System, NullLogger.Instance)
+        { Handlers = new SemaphoreSlim(1) };
+        await using var readFrom = await group.CommandsAsync(CancellationToken.None);
+        await client.Producer.AppendAsync(topic, new Numbered(1), "event-1");
+        var lost = await client.Database.StreamRangeAsync(topic.Key);
+        var inFlight = new InFlightEntries(TimeProvider.System);
+        var entry = Assert.Single(inFlight.Add(StreamEntryReply.From(lost), readFrom));
+        await client.Database.KeyDeleteAsync(topic.Key);
+        var processor = new EventProcessor<Numbered>(group, topic, handler: null!, orderBy: null, new EventConfirmer(group, writer));
+        Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, CancellationToken.None));
+
+        await client.Database.StreamAddAsync(topic.Key, lost[0].Values, lost[0].Id);
+        await client.Database.StreamCreateConsumerGroupAsync(topic.Key, "g", StreamPosition.Beginning);
+        await client.Database.StreamReadGroupAsync(topic.Key, "g", "c");
+        var acknowledger = new Acknowledger(group, inFlight);
+        await acknowledger.AddAsync(entry);
+        acknowledger.Complete();
+        await acknowledger.RunAsync(CancellationToken.None).WaitAsync(Eventually.DefaultBound);
+
+        Assert.Equal(1, await client.Database.PendingAsync(topic.Key, "g"));
+        Assert.Empty(inFlight.Snapshot());
+    }
+
+    [Fact]
     public async Task Paused_instance_that_has_lost_its_partition_does_not_continue_its_batch()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

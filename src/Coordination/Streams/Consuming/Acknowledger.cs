@@ -67,7 +67,9 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
         {
             commands = await group.CommandsAsync(giveUp).ConfigureAwait(false);
             await VerifyAsync(batch, commands, giveUp).ConfigureAwait(false);
-            var ids = batch.Where(e => ReferenceEquals(e.VerifiedBy, commands)).Select(e => (RedisValue)e.Id).ToArray();
+            // A producer can append a lost event again, and it can get the same entry id. No handler has seen that entry, so it must stay
+            // pending until it is claimed.
+            var ids = batch.Where(e => !e.WasLost && ReferenceEquals(e.VerifiedBy, commands)).Select(e => (RedisValue)e.Id).ToArray();
             if (ids.Length > 0)
             {
                 Task acknowledging = group.Fence is null && !group.Options.DeleteHandled

@@ -179,6 +179,9 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// </summary>
     public DedicatedConnection? VerifiedBy { get; set; } = verifiedBy;
 
+    /// <summary>Gets or sets whether the handler was skipped because a failover had lost the event.</summary>
+    public bool WasLost { get; set; }
+
     /// <summary>Gets or sets the last entry of the batch in which this entry was read; null if the entry was claimed or retried.</summary>
     public InFlightEntry? LastOfBatch { get; set; }
 

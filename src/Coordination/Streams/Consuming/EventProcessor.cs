@@ -15,7 +15,7 @@ internal enum EntryOutcome
     Acknowledged,
 
     /// <summary>
-    /// The entry is a requeued dead letter of another group, or a failover has lost the event. The consumer group must acknowledge it.
+    /// The entry is a requeued dead letter of another group, or a failover has lost the event. It goes to the acknowledger.
     /// </summary>
     Skipped,
 
@@ -166,7 +166,7 @@ internal sealed class EventProcessor<T>(
             if (confirmer is not null && !await confirmer.ConfirmAsync(entry, cancellationToken).ConfigureAwait(false))
             {
                 // This makes the acknowledger check the entry again and report the loss.
-                entry.VerifiedBy = null;
+                (entry.VerifiedBy, entry.WasLost) = (null, true);
                 return EntryOutcome.Skipped;
             }
             if (entry.DeliveryCount == 1)
