@@ -5,7 +5,7 @@ namespace AspireRedis.Benchmarks;
 /// <summary>Repeats an action for a given time.</summary>
 internal static class Round
 {
-    /// <summary>The time that .NET needs to optimize the code of a library call.</summary>
+    /// <summary>How long .NET takes to optimize the code that a library call runs.</summary>
     public static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the duration of each call in milliseconds.</summary>

@@ -41,7 +41,7 @@ public static class HttpClientExtensions
             {
                 // The address of a container that was just stopped does not respond at all.
                 handler.ConnectTimeout = TimeSpan.FromSeconds(2);
-                // The services use neither cookies nor redirects, and checking for them costs time in every request.
+                // The services do not use cookies or redirects, and checking for them slows down every request.
                 handler.UseCookies = handler.AllowAutoRedirect = false;
             });
             http.AddResilienceHandler("request", static request =>

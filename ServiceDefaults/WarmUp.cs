@@ -66,7 +66,7 @@ public sealed class WarmUp
         }
     }
 
-    /// <summary>Writes a response and discards it. Use this for a response that only a real change of data would produce.</summary>
+    /// <summary>Writes a response and discards it. Use this for responses that the service sends only after changing data.</summary>
     /// <param name="result">The response.</param>
     public Task RespondAsync(IResult result) => result.ExecuteAsync(new DefaultHttpContext { RequestServices = _services });
 

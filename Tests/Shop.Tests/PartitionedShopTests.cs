@@ -74,10 +74,10 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
                 .Where(k => !k.StartsWith("idempotency:", StringComparison.Ordinal)).ToHashSet();
             if (touched.All(k => k.Contains("_lock:", StringComparison.Ordinal) || k.StartsWith("ratelimit:", StringComparison.Ordinal)))
             {
-                // Outside a cluster, the library combines independent leases or rate limits in one script.
+                // Without a cluster, the library batches calls for independent leases or rate limits.
                 continue;
             }
-            // Outside a cluster, a batch of emails or sales contains calls for any slot.
+            // Without a cluster, a batch of emails or sales contains calls for any slot.
             var isBatch = !_shop.Database.Multiplexer.GetServers().Any(server => server.ServerType == ServerType.Cluster)
                 && step.Any(command => command.Contains("mailed_at") || command.Contains("sold"));
             Assert.True(isBatch || touched.Select(HashSlots.Of).Distinct().Count() <= 1,

@@ -147,8 +147,8 @@ public sealed class SimulatedNetwork : IAsyncDisposable
     }
 
     /// <summary>
-    /// Identifies a connection, together with all others that are waiting for this. When many clients reconnect during a cut, one pass for
-    /// each of them would occupy all threads and stall every link.
+    /// Identifies all new connections to one target in a single scan. If many clients reconnect while a link is cut, a separate scan for
+    /// each client would occupy all threads and stall every link.
     /// </summary>
     private async Task IdentifyNewConnectionsAsync(ProxiedConnection connection, CancellationToken cancellationToken)
     {

@@ -15,7 +15,7 @@ internal enum EntryOutcome
     Acknowledged,
 
     /// <summary>
-    /// The entry is a requeued dead letter of another group, or a failover has lost the event. It goes to the acknowledger.
+    /// The entry is a requeued dead letter of another group, or a failover has lost the event. No handler was called.
     /// </summary>
     Skipped,
 
