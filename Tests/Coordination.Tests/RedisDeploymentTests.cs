@@ -71,22 +71,25 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
             () => deployment.RunAsync("key", database => database.StringGetAsync("key"), repeatable: true));
     }
 
-    [Fact]
-    public async Task A_wrong_password_is_named()
+    // StackExchange.Redis keeps reporting the reason why its first connection attempt failed, even if later attempts fail differently.
+    [Theory]
+    [InlineData(",password=wrong")]
+    [InlineData("")]
+    public async Task Wrong_or_missing_password_is_reported_even_if_the_client_starts_before_the_server(string password)
     {
-        await using var own = await OwnServers.StartAsync();
-        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
-        await admin.Database.ExecuteAsync("CONFIG", "SET", "requirepass", "secret");
-        await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},password=wrong");
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Password = "secret" });
+        own.Server.Kill();
+        await using var deployment = await RedisDeployment.ConnectAsync($"{own.Server.Node.Address}{password}");
+        await own.Server.StartAsync();
 
-        // Retries, because on a busy machine, the server may not have answered the first attempt to connect.
+        // The library checks the password in the background, which can take longer than one call on a busy machine.
         await Eventually.HoldsAsync(
             async () =>
             {
-                var thrown = await Assert.ThrowsAsync<RedisUnavailableException>(() => client.Deployment.EvaluateAsync(s_count, ["key"], []));
-                Assert.Contains("rejected the user name or the password", thrown.Message, StringComparison.Ordinal);
+                var thrown = await Assert.ThrowsAsync<RedisUnavailableException>(() => deployment.EvaluateAsync(s_count, ["key"], []));
+                Assert.True(thrown.Message.Contains("rejected the user name or the password", StringComparison.Ordinal), thrown.Message);
             },
-            "the exception names the cause", TimeSpan.FromMinutes(1));
+            "the exception names the cause");
     }
 
     [Fact]

@@ -14,7 +14,7 @@ namespace AspireRedis.Coordination.Failover;
 /// </remarks>
 internal sealed class NodeConnection : IAsyncDisposable
 {
-    // The timeout for FindTlsMismatchAsync. Commands wait longer than this for a connection, so their exceptions can include the TLS error.
+    // The timeout for DiagnoseAsync. Commands wait longer than this for a connection, so their exceptions can include the result.
     private static readonly TimeSpan s_check = TimeSpan.FromSeconds(2);
 
     private readonly TcpClient _client;
@@ -87,13 +87,17 @@ internal sealed class NodeConnection : IAsyncDisposable
     }
 
     /// <summary>
-    /// Finds out why the TLS handshake with a node fails. Returns null if the handshake succeeds, the node is unavailable, or the call is
-    /// cancelled. StackExchange.Redis cannot provide the reason: it reports only one failed attempt, which may be its own timeout.
+    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials. Returns null if the
+    /// connection succeeds, the node is unavailable, or the call is cancelled.
     /// </summary>
+    /// <remarks>
+    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt failed, and the server
+    /// may not have been running at that time.
+    /// </remarks>
     /// <param name="options">The connection options, including the tunnel that maps addresses.</param>
     /// <param name="node">The node's own address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<TlsMismatchException?> FindTlsMismatchAsync(
+    public static async Task<Exception?> DiagnoseAsync(
         ConfigurationOptions options, EndPoint node, CancellationToken cancellationToken)
     {
         try
@@ -103,7 +107,7 @@ internal sealed class NodeConnection : IAsyncDisposable
             await connection.ExecuteAsync(cancellationToken, "PING").ConfigureAwait(false);
             return null;
         }
-        catch (TlsMismatchException e)
+        catch (Exception e) when (e is TlsMismatchException || RedisFailure.IsAuthenticationFailure(e))
         {
             return e;
         }

@@ -384,21 +384,21 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         else
         {
-            _ = FindTlsMismatchAsync(link.Node);
+            _ = DiagnoseAsync(link.Node);
         }
     }
 
     /// <summary>
-    /// Reports a TLS error if one prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
-    /// is known, the check is unnecessary, because a TLS connection has succeeded.
+    /// Reports a TLS or authentication error that prevents connections to a node. The check can take seconds, so callers do not await it.
+    /// Once a primary is known, the check is unnecessary, because a connection has succeeded.
     /// </summary>
-    private async Task FindTlsMismatchAsync(EndPoint node)
+    private async Task DiagnoseAsync(EndPoint node)
     {
-        if (Route.Primary is null && await NodeConnection.FindTlsMismatchAsync(_options!, node, _stopping.Token)
-            .ConfigureAwait(false) is { } mismatch
+        if (Route.Primary is null && await NodeConnection.DiagnoseAsync(_options!, node, _stopping.Token)
+            .ConfigureAwait(false) is { } error
             && Route.Primary is null)
         {
-            ReportRefusal(node, mismatch);
+            ReportRefusal(node, error);
         }
     }
 
@@ -453,7 +453,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             }
             else
             {
-                _ = FindTlsMismatchAsync(view.Primary);
+                _ = DiagnoseAsync(view.Primary);
             }
             _logger.LogDebug(e, "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
                 EndPointCollection.ToString(view.Primary));

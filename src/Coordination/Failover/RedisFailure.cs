@@ -66,6 +66,11 @@ public static class RedisFailure
         _ => false,
     };
 
+    /// <summary>Returns true if the user name or the password is wrong or missing.</summary>
+    internal static bool IsAuthenticationFailure(Exception exception)
+        => exception is RedisServerException { Kind: RedisErrorKind.WrongPass or RedisErrorKind.NoAuth }
+            or RedisConnectionException { FailureType: ConnectionFailureType.AuthenticationFailure };
+
     /// <summary>Returns true if a server ended a blocking command because the server's role changed.</summary>
     internal static bool IsUnblocked(Exception? exception) => exception.HasCode("UNBLOCKED");
 

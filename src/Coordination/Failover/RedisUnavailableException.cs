@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -19,7 +20,7 @@ public sealed class RedisUnavailableException : RedisException
         // While the server rejects the password, the client reports commands that time out.
         for (var cause = exception; cause is not null; cause = cause.InnerException)
         {
-            if (cause is RedisConnectionException { FailureType: ConnectionFailureType.AuthenticationFailure })
+            if (RedisFailure.IsAuthenticationFailure(cause))
             {
                 return $"The server rejected the user name or the password. {cause.Message}";
             }

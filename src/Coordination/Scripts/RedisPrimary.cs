@@ -4,7 +4,6 @@ using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Failover.Tls;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -32,8 +31,8 @@ internal sealed class RedisPrimary(
     private static readonly TimeSpan s_openPause = TimeSpan.FromMilliseconds(100);
     private static readonly CommandMap s_withoutSelect = CommandMap.Create(["SELECT"], available: false);
 
-    // The TLS error that prevents connections to a single server, if any, and the time of the last check.
-    private volatile TlsMismatchException? _mismatch;
+    // The TLS or authentication error that prevents connections to a single server, if any, and the time of the last check.
+    private volatile Exception? _diagnosis;
     private long _lookedAt;
 
     // Cached, because every command reads it.
@@ -379,7 +378,7 @@ internal sealed class RedisPrimary(
             var connection = Connection;
             if (Source is null)
             {
-                CheckForTlsMismatch(connection);
+                DiagnoseIfDisconnected(connection);
             }
             return connection.GetDatabase();
         }
@@ -403,20 +402,20 @@ internal sealed class RedisPrimary(
         if ((unknown && !repeatable) || Stopwatch.GetElapsedTime(start) >= RetryTimeout)
         {
             throw unknown ? new RedisOutcomeUnknownException(failed)
-                : new RedisUnavailableException(Source?.Refusal is not null ? NoPrimary() : _mismatch ?? failed);
+                : new RedisUnavailableException(Source?.Refusal is not null ? NoPrimary() : _diagnosis ?? failed);
         }
         await Task.Delay(s_retryInterval, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Checks for a TLS error while a single server is unreachable, so that the exception can report it. For other deployments,
-    /// <see cref="Source"/> does this.
+    /// While there is no connection to a single server, checks for a TLS or authentication error, so that the exception can report it. For
+    /// other deployments, <see cref="Source"/> does this.
     /// </summary>
-    private void CheckForTlsMismatch(IConnectionMultiplexer connection)
+    private void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
     {
         if (connection.IsConnected)
         {
-            _mismatch = null;
+            _diagnosis = null;
             return;
         }
         var (now, last) = (Environment.TickCount64, Volatile.Read(ref _lookedAt));
@@ -426,7 +425,7 @@ internal sealed class RedisPrimary(
         }
 
         async Task LookAsync()
-            => _mismatch = await NodeConnection.FindTlsMismatchAsync(options(), connection.GetEndPoints()[0], CancellationToken.None)
+            => _diagnosis = await NodeConnection.DiagnoseAsync(options(), connection.GetEndPoints()[0], CancellationToken.None)
                 .ConfigureAwait(false);
     }
 
