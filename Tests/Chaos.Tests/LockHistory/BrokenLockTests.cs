@@ -13,7 +13,9 @@ namespace AspireRedis.Chaos.Tests.LockHistory;
 [Collection(WholeMachineCollection.Name)]
 public sealed class BrokenLockTests(ITestOutputHelper output)
 {
-    private const int MaxRounds = 6;
+    // The faults are random, so up to 40% of the rounds do not reveal a broken lock. Fifteen such rounds in a row happen about once in a
+    // million runs.
+    private const int MaxRounds = 15;
 
     private static readonly TimeSpan s_time = TimeSpan.FromSeconds(8);
 
