@@ -29,4 +29,19 @@ public sealed class FailedSwitchoverTests
         Assert.Equal(2, (int)await client.Deployment.EvaluateAsync(s_count, ["writes"], []).WaitAsync(Eventually.DefaultBound));
         Assert.Equal("2", await own.Server.ExecuteAsync(default, "GET", "writes"));
     }
+
+    [Fact]
+    public async Task Switchover_reports_a_possible_loss_if_the_old_primary_is_not_demoted_during_the_pause()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "default", "-replicaof", "-slaveof");
+        var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
+
+        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound }));
+
+        Assert.Contains("writes may be lost", thrown.Message, StringComparison.Ordinal);
+        Assert.True(thrown.Promoted);
+        // The old primary really does accept writes that the new one will never receive.
+        Assert.Equal("OK", await own.Server.ExecuteAsync(default, "SET", "lost", "1"));
+    }
 }

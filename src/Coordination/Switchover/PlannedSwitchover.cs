@@ -60,7 +60,10 @@ public sealed class PlannedSwitchover
     /// The token to monitor for cancellation requests. It has no effect once a Sentinel has been asked to promote a replica.
     /// </param>
     /// <returns>The old primary, the new primary, and the time for which writes were paused.</returns>
-    /// <exception cref="SwitchoverException">The switchover failed, or the Sentinels did not agree on the new primary in time.</exception>
+    /// <exception cref="SwitchoverException">
+    /// No replica was promoted, the old primary was not demoted during the pause, or the Sentinels did not agree on the new primary in
+    /// time.
+    /// </exception>
     /// <exception cref="OperationCanceledException">
     /// The switchover was cancelled before the promotion. Writes continue on the old primary.
     /// </exception>
@@ -81,9 +84,16 @@ public sealed class PlannedSwitchover
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
             var primary = await OpenAsync(from, probes, cancellationToken).ConfigureAwait(false);
             var replicas = await FindReplicasAsync(primary, options, probes, cancellationToken).ConfigureAwait(false);
-            var (to, paused) = await SwitchAsync(sentinel, primary, replicas, options, activity, cancellationToken).ConfigureAwait(false);
+            var (to, paused, isDemoted) = await SwitchAsync(sentinel, primary, replicas, options, activity, cancellationToken)
+                .ConfigureAwait(false);
             await KeepRoleAsync(primary).ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
+            if (!isDemoted || paused > options.MaxPause)
+            {
+                throw new SwitchoverException(
+                    $"{Text(to.Node)} was promoted, but the old primary {Text(from)} did not confirm its demotion during the pause. "
+                    + "It may have accepted writes afterwards, and those writes may be lost.", promoted: true);
+            }
             await WaitForAgreementAsync(links, majority, to, options, began).ConfigureAwait(false);
             var result = new PlannedSwitchoverResult(from, to.Node, paused, Stopwatch.GetElapsedTime(began));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for {Paused:0} ms.",
@@ -187,7 +197,7 @@ public sealed class PlannedSwitchover
         return replicas;
     }
 
-    private async Task<(NodeProbe To, TimeSpan Paused)> SwitchAsync(
+    private async Task<(NodeProbe To, TimeSpan Paused, bool IsDemoted)> SwitchAsync(
         SentinelLink sentinel, NodeProbe primary, List<NodeProbe> replicas, PlannedSwitchoverOptions options, Activity? activity,
         CancellationToken cancellationToken)
     {
@@ -239,8 +249,8 @@ public sealed class PlannedSwitchover
             activity?.AddEvent(new ActivityEvent("promoted"));
             // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
             // writes, and the clients send them to the new one.
-            await DemoteAsync(primary, promoted).ConfigureAwait(false);
-            return (promoted, Stopwatch.GetElapsedTime(paused));
+            var isDemoted = await TryDemoteAsync(primary, promoted).ConfigureAwait(false);
+            return (promoted, Stopwatch.GetElapsedTime(paused), isDemoted);
         }
         catch (Exception e) when (promoted is null)
         {
@@ -283,7 +293,7 @@ public sealed class PlannedSwitchover
         return null;
     }
 
-    private async Task DemoteAsync(NodeProbe former, NodeProbe promoted)
+    private async Task<bool> TryDemoteAsync(NodeProbe former, NodeProbe promoted)
     {
         var (host, port) = promoted.Node switch
         {
@@ -294,11 +304,13 @@ public sealed class PlannedSwitchover
         try
         {
             await former.Database.ExecuteAsync("REPLICAOF", host, port).ConfigureAwait(false);
+            return true;
         }
         catch (Exception e) when (e.IsRedisError())
         {
             // The server may have failed. Sentinel will demote it when it is available again.
             _logger.LogWarning("Could not demote {Primary}. Sentinel will do so later. {Reason}", Text(former.Node), e.Message);
+            return false;
         }
     }
 
