@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Failover.Tls;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -384,21 +385,22 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         else
         {
-            _ = DiagnoseAsync(link.Node);
+            _ = FindTlsMismatchAsync(link.Node);
         }
     }
 
     /// <summary>
-    /// Reports a TLS or authentication error that prevents connections to a node. The check can take seconds, so callers do not await it.
-    /// Once a primary is known, the check is unnecessary, because a connection has succeeded.
+    /// Reports a TLS error if one prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
+    /// is known, the check is unnecessary, because a TLS connection has succeeded.
     /// </summary>
-    private async Task DiagnoseAsync(EndPoint node)
+    private async Task FindTlsMismatchAsync(EndPoint node)
     {
+        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
         if (Route.Primary is null && await NodeConnection.DiagnoseAsync(_options!, node, _stopping.Token)
-            .ConfigureAwait(false) is { } error
+            .ConfigureAwait(false) is TlsMismatchException mismatch
             && Route.Primary is null)
         {
-            ReportRefusal(node, error);
+            ReportRefusal(node, mismatch);
         }
     }
 
@@ -453,7 +455,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             }
             else
             {
-                _ = DiagnoseAsync(view.Primary);
+                _ = FindTlsMismatchAsync(view.Primary);
             }
             _logger.LogDebug(e, "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
                 EndPointCollection.ToString(view.Primary));
