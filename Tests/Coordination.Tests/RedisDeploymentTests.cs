@@ -82,7 +82,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
         await using var deployment = await RedisDeployment.ConnectAsync($"{own.Server.Node.Address}{password}");
         await own.Server.StartAsync();
 
-        // The library checks the password in the background, which can take longer than one call on a busy machine.
+        // The library checks the password in the background. On a busy machine, the first script can fail before that check has finished.
         await Eventually.HoldsAsync(
             async () =>
             {

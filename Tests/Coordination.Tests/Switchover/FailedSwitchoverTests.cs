@@ -44,4 +44,38 @@ public sealed class FailedSwitchoverTests
         // The old primary really does accept writes that the new one will never receive.
         Assert.Equal("OK", await own.Server.ExecuteAsync(default, "SET", "lost", "1"));
     }
+
+    [Fact]
+    public async Task Second_switchover_does_not_end_the_pause_of_the_first()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
+
+        var errors = await Task.WhenAll(Enumerable.Range(0, 2)
+            .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound }))));
+
+        // If one call ends the other's pause, both fail: one is refused, and the other reports a possible loss.
+        Assert.Contains(null, errors);
+        Assert.All(errors.OfType<Exception>(), error => Assert.False(Assert.IsType<SwitchoverException>(error).Promoted));
+    }
+
+    [Fact]
+    public async Task Switchover_waits_for_the_promotion_even_if_Sentinel_does_not_reply()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        var options = ConfigurationOptions.Parse(own.ConnectionString);
+        // The switchover connects to the primary after it has chosen a Sentinel.
+        options.BeforeSocketConnect = (node, _, _) =>
+        {
+            if (EndPointCollection.ToString(node) == own.Server.Node.Address.ToString())
+            {
+                own.Redis.Topology.Sentinels.ToList().ForEach(sentinel => own.Redis[sentinel].Freeze());
+            }
+        };
+        var switchover = new PlannedSwitchover(options, NullLogger<PlannedSwitchover>.Instance);
+
+        var thrown = await Assert.ThrowsAsync<SwitchoverException>(() => switchover.RunAsync(new() { MaxPause = TimeSpan.FromSeconds(8) }));
+
+        Assert.Contains("has not promoted a replica within 8000 ms, but may still do so", thrown.Message, StringComparison.Ordinal);
+    }
 }

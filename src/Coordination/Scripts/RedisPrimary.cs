@@ -31,7 +31,7 @@ internal sealed class RedisPrimary(
     private static readonly TimeSpan s_openPause = TimeSpan.FromMilliseconds(100);
     private static readonly CommandMap s_withoutSelect = CommandMap.Create(["SELECT"], available: false);
 
-    // The TLS or authentication error that prevents connections to a single server, if any, and the time of the last check.
+    // The last result of DiagnoseIfDisconnected, and the time at which it last started a check.
     private volatile Exception? _diagnosis;
     private long _lookedAt;
 
@@ -408,8 +408,8 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// While there is no connection to a single server, checks for a TLS or authentication error, so that the exception can report it. For
-    /// other deployments, <see cref="Source"/> does this.
+    /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the error. Only deployments
+    /// without Sentinels or a cluster use this method.
     /// </summary>
     private void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
     {

@@ -22,7 +22,7 @@ namespace AspireRedis.Coordination.Switchover;
 /// when it becomes a replica. The Redis command <c>FAILOVER</c> loses no writes, but the Sentinels then consider the old primary down and
 /// start another failover.
 /// </para>
-/// <para>Safe for concurrent use. If two switchovers run at the same time, Sentinel refuses one of them.</para>
+/// <para>Safe for concurrent use. If two switchovers start at the same time, one of them fails before it pauses writes.</para>
 /// </remarks>
 public sealed class PlannedSwitchover
 {
@@ -61,8 +61,8 @@ public sealed class PlannedSwitchover
     /// </param>
     /// <returns>The old primary, the new primary, and the time for which writes were paused.</returns>
     /// <exception cref="SwitchoverException">
-    /// No replica was promoted, the old primary was not demoted during the pause, or the Sentinels did not agree on the new primary in
-    /// time.
+    /// The switchover failed, or it may have lost writes. <see cref="SwitchoverException.Promoted"/> indicates whether there is a new
+    /// primary.
     /// </exception>
     /// <exception cref="OperationCanceledException">
     /// The switchover was cancelled before the promotion. Writes continue on the old primary.
@@ -84,15 +84,17 @@ public sealed class PlannedSwitchover
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
             var primary = await OpenAsync(from, probes, cancellationToken).ConfigureAwait(false);
             var replicas = await FindReplicasAsync(primary, options, probes, cancellationToken).ConfigureAwait(false);
-            var (to, paused, isDemoted) = await SwitchAsync(sentinel, primary, replicas, options, activity, cancellationToken)
+            var canary = await NodeConnection.OpenAsync(from, reachedAt: null, _options, s_probe, cancellationToken).ConfigureAwait(false);
+            await using var canaryScope = canary.ConfigureAwait(false);
+            var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
                 .ConfigureAwait(false);
             await KeepRoleAsync(primary).ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
-            if (!isDemoted || paused > options.MaxPause)
+            if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_probe).ConfigureAwait(false))
             {
                 throw new SwitchoverException(
-                    $"{Text(to.Node)} was promoted, but the old primary {Text(from)} did not confirm its demotion during the pause. "
-                    + "It may have accepted writes afterwards, and those writes may be lost.", promoted: true);
+                    $"{Text(to.Node)} was promoted, but the old primary {Text(from)} may have accepted writes before it became a replica. "
+                    + "Those writes may be lost.", promoted: true);
             }
             await WaitForAgreementAsync(links, majority, to, options, began).ConfigureAwait(false);
             var result = new PlannedSwitchoverResult(from, to.Node, paused, Stopwatch.GetElapsedTime(began));
@@ -197,14 +199,45 @@ public sealed class PlannedSwitchover
         return replicas;
     }
 
-    private async Task<(NodeProbe To, TimeSpan Paused, bool IsDemoted)> SwitchAsync(
-        SentinelLink sentinel, NodeProbe primary, List<NodeProbe> replicas, PlannedSwitchoverOptions options, Activity? activity,
-        CancellationToken cancellationToken)
+    /// <summary>
+    /// Stores the primary's address in the switchover key. The key announces the switchover to clients, and the new primary receives it
+    /// through replication. It also keeps a second switchover from starting, which would end the write pause of the first.
+    /// </summary>
+    private static async Task AnnounceAsync(NodeProbe primary, TimeSpan expiry)
+    {
+        var address = Text(primary.Node);
+        // A different address is left over from an earlier switchover. Read the key first, so that a failed attempt does not renew it.
+        if (await primary.Database.StringGetAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false) == address
+            || await primary.Database.StringSetAndGetAsync(PrimaryFollower.SwitchoverKey, address, expiry).ConfigureAwait(false) == address)
+        {
+            throw new SwitchoverException($"Another switchover from {address} is in progress. Try again in a moment.");
+        }
+    }
+
+    /// <summary>
+    /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that writes stayed paused
+    /// until the old primary had become a replica. Otherwise, the pause expired, someone ended it, or the server failed.
+    /// </summary>
+    private static async Task<bool> WasRejectedByReplicaAsync(NodeConnection canary, TimeSpan bound)
+    {
+        using var deadline = new CancellationTokenSource(bound);
+        try
+        {
+            await canary.Stream.ReadAsync(deadline.Token).ConfigureAwait(false);
+            return false;
+        }
+        catch (Exception e) when (e is OperationCanceledException || e.IsRedisError())
+        {
+            return e is RedisServerException { Kind: RedisErrorKind.ReadOnly };
+        }
+    }
+
+    private async Task<(NodeProbe To, TimeSpan Paused)> SwitchAsync(
+        SentinelLink sentinel, NodeProbe primary, NodeConnection canary, List<NodeProbe> replicas, PlannedSwitchoverOptions options,
+        Activity? activity, CancellationToken cancellationToken)
     {
         var longest = (long)options.MaxPause.TotalMilliseconds;
-        // Set the key before the pause, because this is a write too. The new primary receives the key through replication.
-        await primary.Database.StringSetAsync(PrimaryFollower.SwitchoverKey, EndPointCollection.ToString(primary.Node),
-            TimeSpan.FromMilliseconds((2 * longest) + 10_000)).ConfigureAwait(false);
+        await AnnounceAsync(primary, TimeSpan.FromMilliseconds((2 * longest) + 10_000)).ConfigureAwait(false);
         var paused = Stopwatch.GetTimestamp();
         NodeProbe? promoted = null;
         try
@@ -213,6 +246,9 @@ public sealed class PlannedSwitchover
             // would accept writes and lose them.
             await primary.Database.ExecuteAsync("CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
+            // This write changes nothing if it is accepted.
+            await canary.Stream.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, Text(primary.Node), "XX", "KEEPTTL"])
+                .ConfigureAwait(false);
             var offset = (await primary.RoleAsync().ConfigureAwait(false)).Offset;
             foreach (var replica in replicas)
             {
@@ -234,6 +270,11 @@ public sealed class PlannedSwitchover
                 throw new SwitchoverException(
                     $"Sentinel {Text(sentinel.Node)} refused to promote a replica: {e.Message}", promoted: false, e);
             }
+            catch (Exception e) when (RedisFailure.Of(e) == RedisFailureKind.Unknown)
+            {
+                _logger.LogWarning("Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
+                    Text(sentinel.Node), e.Message);
+            }
             // The Sentinel can promote a replica at any time from now on, so cancellation no longer has an effect.
             while ((promoted = await FindPromotedAsync(replicas).ConfigureAwait(false)) is null)
             {
@@ -242,15 +283,16 @@ public sealed class PlannedSwitchover
                 {
                     throw new SwitchoverException(
                         $"Sentinel {Text(sentinel.Node)} has not promoted a replica within {options.MaxPause.TotalMilliseconds:0} ms, "
-                        + "but may still do so. Check which node is the primary before you try again.");
+                        + "but may still do so. In that case, the writes that the old primary accepts from now on will be lost. "
+                        + "Check which node is the primary before you try again.");
                 }
                 await Task.Delay(s_look, CancellationToken.None).ConfigureAwait(false);
             }
             activity?.AddEvent(new ActivityEvent("promoted"));
             // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
             // writes, and the clients send them to the new one.
-            var isDemoted = await TryDemoteAsync(primary, promoted).ConfigureAwait(false);
-            return (promoted, Stopwatch.GetElapsedTime(paused), isDemoted);
+            await DemoteAsync(primary, promoted).ConfigureAwait(false);
+            return (promoted, Stopwatch.GetElapsedTime(paused));
         }
         catch (Exception e) when (promoted is null)
         {
@@ -293,7 +335,7 @@ public sealed class PlannedSwitchover
         return null;
     }
 
-    private async Task<bool> TryDemoteAsync(NodeProbe former, NodeProbe promoted)
+    private async Task DemoteAsync(NodeProbe former, NodeProbe promoted)
     {
         var (host, port) = promoted.Node switch
         {
@@ -304,13 +346,11 @@ public sealed class PlannedSwitchover
         try
         {
             await former.Database.ExecuteAsync("REPLICAOF", host, port).ConfigureAwait(false);
-            return true;
         }
         catch (Exception e) when (e.IsRedisError())
         {
             // The server may have failed. Sentinel will demote it when it is available again.
             _logger.LogWarning("Could not demote {Primary}. Sentinel will do so later. {Reason}", Text(former.Node), e.Message);
-            return false;
         }
     }
 
