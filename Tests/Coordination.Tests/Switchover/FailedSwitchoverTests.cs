@@ -54,7 +54,7 @@ public sealed class FailedSwitchoverTests
         var errors = await Task.WhenAll(Enumerable.Range(0, 2)
             .Select(_ => Record.ExceptionAsync(() => switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound }))));
 
-        // If one call ends the other's pause, both fail: one is refused, and the other reports a possible loss.
+        // If the refused call had ended the write pause, the other call would have thrown an exception about lost writes.
         Assert.Contains(null, errors);
         Assert.All(errors.OfType<Exception>(), error => Assert.False(Assert.IsType<SwitchoverException>(error).Promoted));
     }

@@ -14,7 +14,7 @@ namespace AspireRedis.Coordination.Failover;
 /// </remarks>
 internal sealed class NodeConnection : IAsyncDisposable
 {
-    // The timeout for DiagnoseAsync. It is shorter than a command's timeout, so the diagnosis is ready when the command fails.
+    // DiagnoseAsync uses a shorter timeout than commands do, so it has finished by the time a waiting command fails.
     private static readonly TimeSpan s_check = TimeSpan.FromSeconds(2);
 
     private readonly TcpClient _client;

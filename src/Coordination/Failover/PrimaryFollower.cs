@@ -390,7 +390,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <summary>
-    /// Reports a TLS error if one prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
+    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
     /// is known, the check is unnecessary, because a TLS connection has succeeded.
     /// </summary>
     private async Task FindTlsMismatchAsync(EndPoint node)

@@ -31,7 +31,7 @@ internal sealed class RedisPrimary(
     private static readonly TimeSpan s_openPause = TimeSpan.FromMilliseconds(100);
     private static readonly CommandMap s_withoutSelect = CommandMap.Create(["SELECT"], available: false);
 
-    // The last result of DiagnoseIfDisconnected, and the time at which it last started a check.
+    // The error that DiagnoseIfDisconnected found, and the time at which the latest check began.
     private volatile Exception? _diagnosis;
     private long _lookedAt;
 
@@ -408,8 +408,8 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the error. Only deployments
-    /// without Sentinels or a cluster use this method.
+    /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the error. This method is
+    /// not used with Sentinels or in a cluster.
     /// </summary>
     private void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
     {

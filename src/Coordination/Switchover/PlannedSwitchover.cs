@@ -201,16 +201,17 @@ public sealed class PlannedSwitchover
 
     /// <summary>
     /// Stores the primary's address in the switchover key. The key announces the switchover to clients, and the new primary receives it
-    /// through replication. It also keeps a second switchover from starting, which would end the write pause of the first.
+    /// through replication. The key is also a lock. Without it, a second switchover could end the write pause of the first.
     /// </summary>
     private static async Task AnnounceAsync(NodeProbe primary, TimeSpan expiry)
     {
         var address = Text(primary.Node);
-        // A different address is left over from an earlier switchover. Read the key first, so that a failed attempt does not renew it.
+        // If the key contains another server's address, it is left over from an earlier switchover and can be overwritten.
+        // GET comes before SET, so that a refused switchover does not reset the key's expiry.
         if (await primary.Database.StringGetAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false) == address
             || await primary.Database.StringSetAndGetAsync(PrimaryFollower.SwitchoverKey, address, expiry).ConfigureAwait(false) == address)
         {
-            throw new SwitchoverException($"Another switchover from {address} is in progress. Try again in a moment.");
+            throw new SwitchoverException($"Another switchover is already replacing the primary {address}. Try again in a moment.");
         }
     }
 
@@ -246,7 +247,7 @@ public sealed class PlannedSwitchover
             // would accept writes and lose them.
             await primary.Database.ExecuteAsync("CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
-            // This write changes nothing if it is accepted.
+            // The canary changes nothing, even if the server accepts it.
             await canary.Stream.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, Text(primary.Node), "XX", "KEEPTTL"])
                 .ConfigureAwait(false);
             var offset = (await primary.RoleAsync().ConfigureAwait(false)).Offset;
