@@ -181,7 +181,9 @@ public abstract class SharedLeaseCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         var options = s_once with { Ttl = TimeSpan.FromMinutes(3) };
         await using var lease = await client.SharedLeases.Shared.AcquireAsync("renewed", options);
-        var first = await EndAsync();
+        // Moves the lease's expiry one second earlier. Otherwise, a renewal in the same millisecond as the acquisition would not change it.
+        var holder = await client.Database.SortedSetRandomMemberAsync("{renewed}:shared:holders");
+        var first = await client.Database.SortedSetDecrementAsync("{renewed}:shared:holders", holder, 1000);
         // Shortens the expiry of the last fencing token. A renewal must extend the expiry again.
         await client.Database.KeyExpireAsync("{renewed}:shared:fence", TimeSpan.FromHours(1));
         clock.Advance(TimeSpan.FromMinutes(1));
