@@ -24,7 +24,8 @@ public sealed class ContainerTests
         using var bound = new CancellationTokenSource(s_bound);
         var others = await EndWithTheRunAsync();
         var builder = OwnModel.Create("container");
-        var redis = builder.AddRedisSentinel("redis").WithPassword(builder.AddParameter("password", "s3cret", secret: true)).Resource;
+        // No other test uses this name, so the check at the end does not count the volumes of tests that run at the same time.
+        var redis = builder.AddRedisSentinel("solo").WithPassword(builder.AddParameter("password", "s3cret", secret: true)).Resource;
         await using (var app = builder.Build())
         {
             await using var connection = await StartAsync(app, redis, bound.Token);
@@ -32,25 +33,26 @@ public sealed class ContainerTests
             await database.StringSetAsync("key", "value");
             Assert.Equal(2, (long)await database.ExecuteAsync("WAIT", 2, 10000));
 
-            Assert.Equal("redis-redis-1 was killed; it was the primary.", await CommandAsync(app, "redis", "crash-primary", bound.Token));
+            Assert.Equal("solo-redis-1 was killed; it was the primary.", await CommandAsync(app, "solo", "crash-primary", bound.Token));
             await Eventually.TrueAsync(async () => await database.StringSetAsync("after", "value"), "the new primary accepts writes",
                 TimeSpan.FromMinutes(1));
             Assert.Equal("value", await database.StringGetAsync("key"));
-            await ShownAsync(app, "redis", s => Property(s, "redis.failovers") is 1, bound.Token);
+            await ShownAsync(app, "solo", s => Property(s, "redis.failovers") is 1, bound.Token);
 
             // The new container has the same address as the killed one. It must never be reported as a second primary.
-            var primaries = StartedAppHost.PrimariesUntilInSyncAsync(app, "redis-redis-1", bound.Token);
-            await CommandAsync(app, "redis-redis-1", "start", bound.Token);
-            await ShownAsync(app, "redis-redis-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up",
+            var primaries = StartedAppHost.PrimariesUntilInSyncAsync(app, "solo-redis-1", bound.Token);
+            await CommandAsync(app, "solo-redis-1", "start", bound.Token);
+            await ShownAsync(app, "solo-redis-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up",
                 bound.Token);
             Assert.Equal(0, await primaries);
-            await ShownAsync(app, "redis", s => Property(s, "redis.replicas_in_sync") is "2 of 2", bound.Token);
+            await ShownAsync(app, "solo", s => Property(s, "redis.replicas_in_sync") is "2 of 2", bound.Token);
 
-            await app.ResourceNotifications.WaitForResourceHealthyAsync("redis", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
-            var before = Property(await ShownAsync(app, "redis", _ => true, bound.Token), "redis.primary");
-            await CommandAsync(app, "redis", "switchover", bound.Token);
-            Assert.NotEqual(before, Property(await ShownAsync(app, "redis", _ => true, bound.Token), "redis.primary"));
+            await app.ResourceNotifications.WaitForResourceHealthyAsync("solo", WaitBehavior.WaitOnResourceUnavailable, bound.Token);
+            var before = Property(await ShownAsync(app, "solo", _ => true, bound.Token), "redis.primary");
+            await CommandAsync(app, "solo", "switchover", bound.Token);
+            Assert.NotEqual(before, Property(await ShownAsync(app, "solo", _ => true, bound.Token), "redis.primary"));
             Assert.True(await database.StringSetAsync("switched", "value"));
+            Assert.NotEmpty((await EndWithTheRunAsync()).Except(others));
             await app.StopAsync(bound.Token);
         }
         Assert.Empty((await EndWithTheRunAsync()).Except(others));
@@ -184,7 +186,7 @@ public sealed class ContainerTests
     private static ContainerEngine Engine() => ContainerEngine.Find(new ConfigurationBuilder().AddEnvironmentVariables().Build())!;
 
     private static async Task<IEnumerable<string>> EndWithTheRunAsync()
-        => [.. await NamesAsync("network", "aspireredis-redis-"), .. await NamesAsync("volume", OrphanedContainerCleanup.VolumePrefix)];
+        => [.. await NamesAsync("network", "-solo-"), .. await NamesAsync("volume", "-solo-")];
 
     private static async Task<string[]> NamesAsync(string kind, string part)
         => (await Engine().RunAsync(CancellationToken.None, kind, "ls", "--format", "{{.Name}}", "--filter", $"name={part}"))
