@@ -32,8 +32,14 @@ public sealed class SentinelTests(SentinelFixture fixture) : IClassFixture<Senti
         var sentinel = redis[redis.Topology.Sentinels[2]];
         sentinel.Kill();
 
-        var error = await Assert.ThrowsAsync<TimeoutException>(() => redis.WaitUntilCompleteAsync(TimeSpan.FromSeconds(1)));
-        Assert.Contains($"{sentinel.Node.Port}", error.Message, StringComparison.Ordinal);
+        // On a busy machine, the wait can time out before it has checked every node. Its message then does not mention the Sentinel.
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var error = await Assert.ThrowsAsync<TimeoutException>(() => redis.WaitUntilCompleteAsync(TimeSpan.FromSeconds(1)));
+                Assert.True(error.Message.Contains($"{sentinel.Node.Port}", StringComparison.Ordinal), error.Message);
+            },
+            "the timeout message contains the port of the killed Sentinel");
 
         await sentinel.RestartAsync();
         await redis.WaitUntilCompleteAsync();
