@@ -5,7 +5,7 @@ namespace AspireRedis.Benchmarks;
 /// <summary>Repeats an action for a given time.</summary>
 internal static class Round
 {
-    /// <summary>How long .NET takes to optimize the code that a library call runs.</summary>
+    /// <summary>The time for which a benchmark runs before it is measured, so that .NET can optimize the code.</summary>
     public static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);
 
     /// <summary>Returns the duration of each call in milliseconds.</summary>

@@ -34,7 +34,10 @@ internal sealed class IdempotencyKeys(RedisDeployment redis, DurableWriter write
     /// <param name="request">The request.</param>
     /// <param name="key">The value of the header, or null if there is none.</param>
     /// <param name="orderId">The order ID to use if this is the first request with the key.</param>
-    /// <param name="waitForReplicas">true to wait until the claim is durable. Use this if no order is written afterwards.</param>
+    /// <param name="waitForReplicas">
+    /// true to wait until the replicas have stored the idempotency key. This is unnecessary if the caller stores an order afterwards,
+    /// because that write also waits for the replicas.
+    /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public async Task<IdempotencyClaim> ClaimAsync(
         PlaceOrderRequest request, string? key, string orderId, bool waitForReplicas, CancellationToken cancellationToken)

@@ -61,8 +61,8 @@ public sealed class PlannedSwitchover
     /// </param>
     /// <returns>The old primary, the new primary, and the time for which writes were paused.</returns>
     /// <exception cref="SwitchoverException">
-    /// The switchover failed, or it may have lost writes. <see cref="SwitchoverException.Promoted"/> indicates whether there is a new
-    /// primary.
+    /// The switchover failed, or it may have lost writes. <see cref="SwitchoverException.Promoted"/> is true if a replica is known to have
+    /// been promoted.
     /// </exception>
     /// <exception cref="OperationCanceledException">
     /// The switchover was cancelled before the promotion. Writes continue on the old primary.
