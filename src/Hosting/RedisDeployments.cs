@@ -4,9 +4,11 @@ using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.Hosting;
 
@@ -16,6 +18,7 @@ internal static class RedisDeployments
     public static IResourceBuilder<T> Add<T>(IDistributedApplicationBuilder builder, T resource, DeploymentHealth health)
         where T : RedisDeploymentResource
     {
+        LimitAspirePorts(builder.Configuration);
         var deployment = builder.AddResource(resource)
             .WithInitialState(new CustomResourceSnapshot { ResourceType = resource.TypeName, State = KnownResourceStates.NotStarted,
             Properties = [] })
@@ -63,6 +66,18 @@ internal static class RedisDeployments
         if (password is not null)
         {
             throw new ArgumentException("The options must not contain a password. Call WithPassword instead.", parameterName);
+        }
+    }
+
+    /// <summary>
+    /// Keeps the ports that Aspire chooses below those of <see cref="PortAllocator"/>, unless the user has configured a range. Aspire
+    /// chooses a service's port long before the service listens on it. If a Redis node took that port first, the service could not start.
+    /// </summary>
+    private static void LimitAspirePorts(ConfigurationManager configuration)
+    {
+        if (configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] is null)
+        {
+            configuration["DcpPublisher:ProxylessEndpointPortRangeEnd"] ??= $"{PortAllocator.Lowest - 1}";
         }
     }
 

@@ -10,7 +10,9 @@ namespace AspireRedis.Topology;
 /// </summary>
 internal static class PortAllocator
 {
-    private const int Lowest = 10000;
+    /// <summary>The start of the range. The launch profiles in Aspire's templates use lower ports.</summary>
+    public const int Lowest = 24000;
+
     private const int UsualFirstEphemeral = 32768;
 
     private static readonly Lock s_gate = new();
