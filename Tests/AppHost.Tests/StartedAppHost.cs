@@ -50,8 +50,7 @@ public sealed class StartedAppHost : IAsyncLifetime
 
     /// <summary>
     /// Gets the log entries written before all services became healthy. The fixture reads them immediately, because later tests cause
-    /// errors,
-    /// and the dashboard drops old entries.
+    /// errors, and the dashboard drops old entries.
     /// </summary>
     public Task<IReadOnlyList<(string Service, string Category, int Severity, string Text)>> StartLogs { get; private set; } = null!;
 
@@ -75,7 +74,7 @@ public sealed class StartedAppHost : IAsyncLifetime
 
         App = await builder.BuildAsync(bound.Token);
         await App.StartAsync(bound.Token);
-        await App.ResourceNotifications.WaitForResourceHealthyAsync("aspire-dashboard", WaitBehavior.WaitOnResourceUnavailable,
+        await App.ResourceNotifications.WaitForResourceHealthyAsync("aspire-dashboard", WaitBehavior.StopOnResourceUnavailable,
             bound.Token);
         var dashboard = App.Services.GetRequiredService<DistributedApplicationModel>().Resources.OfType<IResourceWithEndpoints>()
             .Single(r => r.Name == "aspire-dashboard");
