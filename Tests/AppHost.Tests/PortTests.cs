@@ -10,7 +10,7 @@ namespace AspireRedis.AppHost.Tests;
 /// <summary>Tests that Aspire and <see cref="PortAllocator"/> cannot choose the same port.</summary>
 public sealed class PortTests
 {
-    // If the two ranges overlap as they do by default, a sample of this size always shows it.
+    // Both allocators choose ports at random. This many ports are enough to detect that their ranges overlap.
     private const int SampleSize = 40;
 
     [Fact]
@@ -38,7 +38,7 @@ public sealed class PortTests
     {
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
         builder.AddRedlockNodes("locks", 3);
-        // This process never listens on its ports, so it cannot disturb other tests.
+        // Aspire assigns ports to this service, but the service never listens on them, so it cannot conflict with other tests.
         var service = builder.AddExecutable("service", "sleep", ".", "600");
         for (var i = 0; i < SampleSize; i++)
         {

@@ -70,8 +70,9 @@ internal static class RedisDeployments
     }
 
     /// <summary>
-    /// Keeps the ports that Aspire chooses below those of <see cref="PortAllocator"/>, unless the user has configured a range. Aspire
-    /// chooses a service's port long before the service listens on it. If a Redis node took that port first, the service could not start.
+    /// Makes Aspire choose ports below the range of <see cref="PortAllocator"/>, unless the user has configured a range for Aspire.
+    /// Aspire chooses a service's port long before the service listens on it. If a Redis node took that port in the meantime, the
+    /// service would fail to start.
     /// </summary>
     private static void LimitAspirePorts(ConfigurationManager configuration)
     {

@@ -10,7 +10,7 @@ namespace AspireRedis.Topology;
 /// </summary>
 internal static class PortAllocator
 {
-    /// <summary>The start of the range. The launch profiles in Aspire's templates use lower ports.</summary>
+    /// <summary>The start of the range. It is above the ports that the launch profiles in Aspire's templates use.</summary>
     public const int Lowest = 24000;
 
     private const int UsualFirstEphemeral = 32768;
