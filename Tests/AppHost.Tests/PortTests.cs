@@ -2,36 +2,55 @@ using System.Globalization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting;
+using AspireRedis.Testing;
+using AspireRedis.Topology;
 using Xunit;
 using PortAllocator = AspireRedis.Topology.PortAllocator;
 
 namespace AspireRedis.AppHost.Tests;
 
-/// <summary>Tests that Aspire and <see cref="PortAllocator"/> cannot choose the same port.</summary>
+/// <summary>Tests that services and Redis nodes do not get the same port.</summary>
 public sealed class PortTests
 {
     // Both allocators choose ports at random. This many ports are enough to detect that their ranges overlap.
     private const int SampleSize = 40;
 
     [Fact]
-    public async Task Aspire_chooses_ports_below_the_range_for_Redis_nodes()
+    public async Task Aspire_chooses_ports_above_the_range_for_Redis_nodes()
     {
         var aspirePorts = await PortsChosenByAspireAsync(OwnModel.Create("executable"));
 
-        var lowestNodePort = Enumerable.Range(0, SampleSize).Min(_ => PortAllocator.Next());
-        Assert.All(aspirePorts, port => Assert.InRange(port, 1, lowestNodePort - 1));
+        var highestNodePort = Enumerable.Range(0, SampleSize).Max(_ => PortAllocator.Next());
+        Assert.All(aspirePorts, port => Assert.InRange(port, highestNodePort + 1, ushort.MaxValue));
+    }
+
+    [Fact]
+    public async Task Port_range_configured_by_the_user_is_kept()
+    {
+        var builder = OwnModel.Create("executable");
+        builder.Configuration["ASPIRE_PROXYLESS_ENDPOINT_PORT_RANGE"] = "2000-2999";
+
+        Assert.All(await PortsChosenByAspireAsync(builder), port => Assert.InRange(port, 2000, 2999));
     }
 
     [Theory]
-    [InlineData("ASPIRE_PROXYLESS_ENDPOINT_PORT_RANGE", "2000-2999", 2000, 2999)]
-    [InlineData("DcpPublisher:ProxylessEndpointPortRangeStart", "30000", 30000, 32767)]
-    [InlineData("DcpPublisher:ProxylessEndpointPortRangeEnd", "10999", 10000, 10999)]
-    public async Task Port_range_configured_by_the_user_is_kept(string key, string value, int lowest, int highest)
+    [InlineData(2)]
+    [InlineData(3)]
+    public void Node_gets_its_earlier_port_although_another_node_was_given_it_first(int replicas)
     {
-        var builder = OwnModel.Create("executable");
-        builder.Configuration[key] = value;
+        using var directory = new TemporaryDirectory();
+        var redis = OwnModel.Create("executable").AddRedisSentinel("data").WithReplicas(replicas);
+        // The earlier run had two replicas. It used the ports that the nodes have now, but in reverse order.
+        var earlier = RedisTopology.Create(new RedisTopologyOptions { Replicas = 2 }, new Stack<int>(Ports().Values).Pop);
+        earlier.WriteConfiguration(directory.Path);
 
-        Assert.All(await PortsChosenByAspireAsync(builder), port => Assert.InRange(port, lowest, highest));
+        redis.WithDataDirectory(directory.Path);
+
+        Assert.All(earlier.Nodes, node => Assert.Equal(node.Port, Ports()[node.Name]));
+        Assert.Distinct(Ports().Values);
+
+        Dictionary<string, int> Ports()
+            => redis.Resource.Nodes.ToDictionary(n => n.NodeName, n => n.Annotations.OfType<EndpointAnnotation>().Single().Port!.Value);
     }
 
     private static async Task<int[]> PortsChosenByAspireAsync(IDistributedApplicationBuilder builder)

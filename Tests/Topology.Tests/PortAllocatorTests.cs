@@ -19,6 +19,18 @@ public sealed class PortAllocatorTests
         listener.Start();
     }
 
+    [Theory]
+    [InlineData("127.0.0.1")]
+    [InlineData("0.0.0.0")]
+    public void Port_with_a_listener_is_not_returned(string address)
+    {
+        using var listener = new TcpListener(IPAddress.Parse(address), 0);
+        listener.Start();
+        var port = ((IPEndPoint)listener.LocalEndpoint).Port;
+
+        Assert.NotEqual(port, PortAllocator.Next(port));
+    }
+
     [Fact]
     public async Task A_port_that_nothing_listens_on_is_kept_for_the_process_that_was_given_it()
     {

@@ -4,7 +4,6 @@ using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -18,7 +17,9 @@ internal static class RedisDeployments
     public static IResourceBuilder<T> Add<T>(IDistributedApplicationBuilder builder, T resource, DeploymentHealth health)
         where T : RedisDeploymentResource
     {
-        LimitAspirePorts(builder.Configuration);
+        // Makes Aspire choose ports above those of the nodes. Aspire chooses a service's port long before the service listens on it.
+        // If a node took that port in the meantime, the service would fail to start.
+        builder.Configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] ??= $"{PortAllocator.MaxPort + 1}";
         var deployment = builder.AddResource(resource)
             .WithInitialState(new CustomResourceSnapshot { ResourceType = resource.TypeName, State = KnownResourceStates.NotStarted,
             Properties = [] })
@@ -66,19 +67,6 @@ internal static class RedisDeployments
         if (password is not null)
         {
             throw new ArgumentException("The options must not contain a password. Call WithPassword instead.", parameterName);
-        }
-    }
-
-    /// <summary>
-    /// Makes Aspire choose ports below the range of <see cref="PortAllocator"/>, unless the user has configured a range for Aspire.
-    /// Aspire chooses a service's port long before the service listens on it. If a Redis node took that port in the meantime, the
-    /// service would fail to start.
-    /// </summary>
-    private static void LimitAspirePorts(ConfigurationManager configuration)
-    {
-        if (configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] is null)
-        {
-            configuration["DcpPublisher:ProxylessEndpointPortRangeEnd"] ??= $"{PortAllocator.Lowest - 1}";
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 
@@ -10,17 +9,16 @@ namespace AspireRedis.Topology;
 /// </summary>
 internal static class PortAllocator
 {
-    /// <summary>The start of the range. It is above the ports that the launch profiles in Aspire's templates use.</summary>
-    public const int Lowest = 24000;
-
-    private const int UsualFirstEphemeral = 32768;
+    // The range is below the ports in the launch profiles of Aspire's templates. It is also below the default range for outgoing
+    // connections, which could take the port of a node while that node is down.
+    public const int MinPort = 10000;
+    public const int MaxPort = 14999;
 
     private static readonly Lock s_gate = new();
 
     // A port must stay reserved while its server is down, so the process also binds the UDP port with the same number. The operating system
     // frees the UDP port when the process ends, even after a crash.
     private static readonly Dictionary<int, Socket> s_reserved = [];
-    private static readonly int s_firstEphemeral = ReadFirstEphemeral();
 
     /// <summary>Returns a free port, but never the same one twice in a process.</summary>
     /// <exception cref="InvalidOperationException">No free port was found.</exception>
@@ -30,18 +28,16 @@ internal static class PortAllocator
         {
             for (var attempt = 0; attempt < 1000; attempt++)
             {
-                // Avoids ephemeral ports if possible. While a node is down, an outgoing connection could take its port. A client that keeps
-                // reconnecting could even connect to itself.
-                var port = s_firstEphemeral - Lowest >= 2000 ? TryListen(Random.Shared.Next(Lowest, s_firstEphemeral)) : TryListen(0);
-                if (port is not null && Reserve(port.Value))
+                var port = Random.Shared.Next(MinPort, MaxPort + 1);
+                if (IsFree(port) && Reserve(port))
                 {
-                    return port.Value;
+                    return port;
                 }
             }
         }
 
         throw new InvalidOperationException(
-            "No free TCP port was found on the loopback interface after 1000 attempts. Stop programs that use many ports.");
+            $"No free TCP port was found between {MinPort} and {MaxPort}. Stop programs that use many of these ports.");
     }
 
     /// <summary>Returns the preferred port if it is free; otherwise, another one.</summary>
@@ -51,7 +47,7 @@ internal static class PortAllocator
     {
         lock (s_gate)
         {
-            if (TryListen(preferred) is not null && Reserve(preferred))
+            if (IsFree(preferred) && Reserve(preferred))
             {
                 return preferred;
             }
@@ -60,17 +56,19 @@ internal static class PortAllocator
         return Next();
     }
 
-    private static int? TryListen(int port)
+    private static bool IsFree(int port)
     {
-        using var listener = new TcpListener(IPAddress.Loopback, port);
+        // Binds without listening. A child process that starts at this moment briefly inherits the socket. If the socket were listening,
+        // the caller could not use the port during that time.
+        using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            listener.Start();
-            return ((IPEndPoint)listener.LocalEndpoint).Port;
+            probe.Bind(new IPEndPoint(IPAddress.Loopback, port));
+            return true;
         }
         catch (SocketException)
         {
-            return null;
+            return false;
         }
     }
 
@@ -94,19 +92,5 @@ internal static class PortAllocator
 
         s_reserved.Add(port, reservation);
         return true;
-    }
-
-    private static int ReadFirstEphemeral()
-    {
-        try
-        {
-            var range = File.ReadAllText("/proc/sys/net/ipv4/ip_local_port_range")
-                .Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
-            return Math.Min(int.Parse(range[0], CultureInfo.InvariantCulture), UsualFirstEphemeral);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or FormatException or IndexOutOfRangeException)
-        {
-            return UsualFirstEphemeral;
-        }
     }
 }

@@ -12,6 +12,7 @@ namespace AspireRedis.Hosting.Processes;
 /// <param name="server">The installed executable.</param>
 internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary server) : INodeRuntime
 {
+    private readonly HashSet<int> _reservedPorts = [];
     private string _dataDirectory = Path.Combine(Path.GetTempPath(), $"aspireredis-{deploymentName}-{Guid.NewGuid():N}");
 
     public string InstanceProperty => "executable.pid";
@@ -27,7 +28,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
     public IResourceBuilder<IRedisNodeResource> AddNode(
         IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string nodeName, RedisRole role)
     {
-        var port = PortAllocator.Next();
+        var port = NewPort();
         return builder
             .AddResource(new RedisNodeExecutable(
                 $"{deployment.Name}-{nodeName}", nodeName, role, deployment, server.Path, Path.Combine(_dataDirectory, nodeName)))
@@ -58,16 +59,13 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
             var directory = Path.Combine(_dataDirectory, node.NodeName);
             node.Annotations.OfType<ExecutableAnnotation>().Last().WorkingDirectory = directory;
             var path = Path.Combine(directory, node.FirstRole == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf");
-            if (EarlierPort(path, deployment.Tls is null ? "port" : "tls-port") is not { } port)
-            {
-                continue;
-            }
             var endpoint = node.Endpoint();
-            if (port != endpoint.Port && PortAllocator.Next(port) != port)
-            {
-                throw PortIsTaken(path, port);
-            }
-            endpoint.Port = endpoint.TargetPort = port;
+            endpoint.Port = endpoint.TargetPort = ReserveEarlierPort(path, deployment.Tls is null ? "port" : "tls-port");
+        }
+        // New nodes get their ports last, so that they cannot take a port from the earlier run.
+        foreach (var endpoint in deployment.Nodes.Select(node => node.Endpoint()).Where(endpoint => endpoint.Port is null))
+        {
+            endpoint.Port = endpoint.TargetPort = NewPort();
         }
     }
 
@@ -113,14 +111,30 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
     }
 
     private int BusPortOf(string nodeName)
+        => ReserveEarlierPort(Path.Combine(_dataDirectory, nodeName, "redis.conf"), "cluster-port") ?? NewPort();
+
+    private int NewPort()
     {
-        var path = Path.Combine(_dataDirectory, nodeName, "redis.conf");
-        return EarlierPort(path, "cluster-port") is not { } port ? PortAllocator.Next()
-            : PortAllocator.Next(port) == port ? port : throw PortIsTaken(path, port);
+        var port = PortAllocator.Next();
+        _reservedPorts.Add(port);
+        return port;
     }
 
-    private InvalidOperationException PortIsTaken(string path, int port) => new(
-        $"{path} requires port {port}, which another program uses. Stop that program, or delete {_dataDirectory} with all its data.");
+    private int? ReserveEarlierPort(string path, string directive)
+    {
+        if (EarlierPort(path, directive) is not { } port)
+        {
+            return null;
+        }
+        // AddNode may have reserved this port by chance, before the data directory was known.
+        if (!_reservedPorts.Contains(port) && PortAllocator.Next(port) != port)
+        {
+            throw new InvalidOperationException($"{path} requires port {port}, which another program uses. "
+                + $"Stop that program, or delete {_dataDirectory} with all its data.");
+        }
+        _reservedPorts.Add(port);
+        return port;
+    }
 
     /// <summary>Returns a port from the configuration file of an earlier run; null if there is no file or the port is disabled.</summary>
     private static int? EarlierPort(string path, string directive)
