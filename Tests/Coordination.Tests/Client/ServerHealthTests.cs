@@ -31,8 +31,8 @@ public sealed class ServerHealthTests
 
         limits.RemindFor = TimeSpan.FromMinutes(5);
         await SetAsync("maxmemory-policy", "allkeys-lru");
-        // Small enough to fit in the memory that the large value used, including the receive buffer.
-        await database.StringSetAsync("other", new string('a', 2_500_000));
+        // The limit is smaller than the large value, so Redis must evict that value.
+        await SetAsync("maxmemory", "4mb");
         await FoundAsync("deletes keys because its memory is full");
         await SetAsync("maxmemory", "1gb");
 
