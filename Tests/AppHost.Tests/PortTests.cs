@@ -12,7 +12,7 @@ namespace AspireRedis.AppHost.Tests;
 /// <summary>Tests that services and Redis nodes do not get the same port.</summary>
 public sealed class PortTests
 {
-    // Both allocators choose ports at random. This many ports are enough to detect that their ranges overlap.
+    // Both allocators choose ports at random. If their ranges overlap, a sample of this size almost certainly fails the test.
     private const int SampleSize = 40;
 
     [Fact]
@@ -57,7 +57,7 @@ public sealed class PortTests
     {
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
         builder.AddRedlockNodes("locks", 3);
-        // Aspire assigns ports to this service, but the service never listens on them, so it cannot conflict with other tests.
+        // This service never listens on the ports that Aspire assigns to it, so it cannot cause port conflicts in other tests.
         var service = builder.AddExecutable("service", "sleep", ".", "600");
         for (var i = 0; i < SampleSize; i++)
         {

@@ -9,8 +9,8 @@ namespace AspireRedis.Topology;
 /// </summary>
 internal static class PortAllocator
 {
-    // The range is below the ports in the launch profiles of Aspire's templates. It is also below the default range for outgoing
-    // connections, which could take the port of a node while that node is down.
+    // The range is below the ports in the launch profiles of Aspire's templates. It is also below the default ephemeral port range,
+    // so an outgoing connection cannot take a node's port while the node is down.
     public const int MinPort = 10000;
     public const int MaxPort = 14999;
 
@@ -58,8 +58,8 @@ internal static class PortAllocator
 
     private static bool IsFree(int port)
     {
-        // Binds without listening. A child process that starts at this moment briefly inherits the socket. If the socket were listening,
-        // the caller could not use the port during that time.
+        // Binds without listening. A child process that starts while this socket is open inherits it and holds it briefly. If the
+        // socket were listening, the caller could not use the port during that time.
         using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         try
         {

@@ -41,7 +41,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
             await Eventually.TrueAsync(async () => await client.Database.KeyTimeToLiveAsync("third") > TimeSpan.FromMinutes(2.5),
                 "the lease is renewed");
             await Eventually.TrueAsync(() => lease.Remaining > TimeSpan.FromMinutes(2.5), "the client has registered the renewal");
-            // The clock must not advance before the next renewal is scheduled. LostToken waits for the lock that protects the timer.
+            // The clock must not advance before the next renewal is scheduled. Reading LostToken blocks until then.
             Assert.False(lease.LostToken.IsCancellationRequested);
         }
         lease.ThrowIfLost();

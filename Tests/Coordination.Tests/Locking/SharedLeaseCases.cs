@@ -189,7 +189,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis)
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(async () => await EndAsync() > first, "the lease is renewed");
         await Eventually.TrueAsync(() => lease.Remaining > TimeSpan.FromMinutes(2.5), "the client has registered the renewal");
-        // The clock must not advance before the next renewal is scheduled. LostToken waits for the lock that protects the timer.
+        // The clock must not advance before the next renewal is scheduled. Reading LostToken blocks until then.
         Assert.False(lease.LostToken.IsCancellationRequested);
         Assert.True(await client.Database.KeyTimeToLiveAsync("{renewed}:shared:fence") > TimeSpan.FromHours(25));
 

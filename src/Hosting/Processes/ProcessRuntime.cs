@@ -62,7 +62,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
             var endpoint = node.Endpoint();
             endpoint.Port = endpoint.TargetPort = ReserveEarlierPort(path, deployment.Tls is null ? "port" : "tls-port");
         }
-        // New nodes get their ports last, so that they cannot take a port from the earlier run.
+        // New nodes get their ports last, so that they cannot take a port that an existing node needs.
         foreach (var endpoint in deployment.Nodes.Select(node => node.Endpoint()).Where(endpoint => endpoint.Port is null))
         {
             endpoint.Port = endpoint.TargetPort = NewPort();
@@ -126,10 +126,10 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
         {
             return null;
         }
-        // AddNode may have reserved this port by chance, before the data directory was known.
+        // AddNode reserves random ports before the data directory is known, so it may already have reserved this one.
         if (!_reservedPorts.Contains(port) && PortAllocator.Next(port) != port)
         {
-            throw new InvalidOperationException($"{path} requires port {port}, which another program uses. "
+            throw new InvalidOperationException($"The node configured in {path} needs port {port}, but another program is using it. "
                 + $"Stop that program, or delete {_dataDirectory} with all its data.");
         }
         _reservedPorts.Add(port);
