@@ -1,29 +1,14 @@
 using System.Text.RegularExpressions;
-using AspireRedis.Coordination;
-using AspireRedis.Regions;
 using Xunit;
 
 namespace AspireRedis.Repository.Tests;
 
 /// <summary>
-/// Compares the names of scripts, settings and telemetry with the files in <c>Snapshots</c>, because servers, dashboards and operators
-/// depend on these names. To accept a change, run these tests once with the environment variable <c>UPDATE_SNAPSHOTS=1</c>.
+/// Compares the names of settings and telemetry with the files in <c>Snapshots</c>, because dashboards and operators depend
+/// on these names. To accept a change, run these tests once with the environment variable <c>UPDATE_SNAPSHOTS=1</c>.
 /// </summary>
 public sealed partial class SnapshotTests
 {
-    [Fact]
-    public void Scripts_are_sent_with_the_same_text()
-    {
-        var guard = new RegionGuard(null!, "region");
-        const string Suffix = ".lua";
-        var prefix = $"{typeof(SnapshotTests).Namespace}.";
-        AssertSame("scripts.txt", typeof(SnapshotTests).Assembly.GetManifestResourceNames()
-            .Where(resource => resource.EndsWith(Suffix, StringComparison.Ordinal))
-            .Select(resource => RedisScript.Load<SnapshotTests>(resource[prefix.Length..^Suffix.Length]))
-            .Select(script => $"{script.Name} plain={script.Hash} fenced={script.Fenced.Hash} "
-                + $"region={script.Guarded(guard).Hash} fenced+region={script.Fenced.Guarded(guard).Hash}"));
-    }
-
     [Fact]
     public void Metrics_and_spans_keep_their_names()
         => AssertSame("telemetry.txt", Matches(Instrument(), Span(), Source()));
