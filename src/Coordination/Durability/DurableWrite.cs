@@ -18,6 +18,7 @@ internal sealed class DurableWrite(
     private ManualResetValueTaskSourceCore<RedisResult> _completion = new() { RunContinuationsAsynchronously = true };
     private RedisResult? _result;
     private bool _isEnding;
+    private bool _mayBeApplied;
 
     public Durability Durability => durability;
 
@@ -113,7 +114,11 @@ internal sealed class DurableWrite(
     {
         if (TryEnd())
         {
-            _completion.SetException(PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception);
+            exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
+            // A write that a new primary has inherited was applied by the old one.
+            var isUnknown = (_mayBeApplied || Inherited is not null)
+                && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException);
+            _completion.SetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
         }
     }
 
@@ -128,6 +133,7 @@ internal sealed class DurableWrite(
             return true;
         }
         route?.Observer.OnCommandFailed(_start);
+        _mayBeApplied |= kind == RedisFailureKind.Unknown;
         WasRefused |= exception is RedisServerException || RedisFailure.IsOnOtherNode(exception);
         if ((kind == RedisFailureKind.NotApplied || script.Repeatable) && Age < retryFor)
         {

@@ -54,6 +54,13 @@ public static class RedisFailure
         _ => RedisFailureKind.Final,
     };
 
+    /// <summary>
+    /// Returns true if an exception means that a command was refused. A retry must not throw such an exception after a lost reply, because
+    /// the earlier attempt may have been applied.
+    /// </summary>
+    internal static bool ImpliesNotApplied(Exception exception)
+        => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException;
+
     /// <summary>Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.</summary>
     internal static bool IsOnOtherNode(Exception exception) => exception switch
     {

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 public sealed class RedisOutcomeUnknownException : RedisException
 {
     /// <summary>Initializes a new instance of the <see cref="RedisOutcomeUnknownException"/> class.</summary>
-    /// <param name="innerException">The error that occurred while the client was waiting for the reply.</param>
+    /// <param name="innerException">The error that occurred while the client was waiting for the reply, or retrying.</param>
     public RedisOutcomeUnknownException(Exception innerException)
         : base($"The reply was lost, so the outcome is unknown: {innerException?.Message}", innerException)
     {

@@ -202,110 +202,90 @@ internal sealed class RedisPrimary(
         Source?.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.");
 
     /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span.</summary>
-    /// <remarks>
-    /// Each attempt sends exactly one command. Therefore, after a cancellation, the script cannot be sent again behind the caller's later
-    /// commands.
-    /// </remarks>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<RedisResult> RunWithRetriesAsync(
         RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
     {
-        var start = Stopwatch.GetTimestamp();
-        // The shard for the next attempt. It changes if the slot of the keys moves.
-        var at = this;
-        var route = Route;
-        var byText = false;
-        var epoch = guard is null || script.IsForAnyRegion ? -1 : await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
-        script = Guarded(script);
-        while (true)
+        var guarded = Guarded(script);
+        try
         {
-            var database = await at.GetDatabaseAsync(route, cancellationToken).ConfigureAwait(false);
-            try
-            {
-                await ValueLimit.CheckAsync(at, arguments).ConfigureAwait(false);
-                var sent = byText
-                    ? script.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
-                    : script.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster);
-                // A cancellation only ends the wait. The script has already been sent and may still be applied.
-                var result = cancellationToken.CanBeCanceled ? await sent.WaitAsync(cancellationToken).ConfigureAwait(false) : await sent
-                    .ConfigureAwait(false);
-                route?.Observer.OnCommandSucceeded(start);
-                if (epoch >= 0)
-                {
-                    await guard!.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
-                }
-                return result;
-            }
-            catch (RedisOutcomeUnknownException)
-            {
-                throw;
-            }
-            catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
-            {
-                throw new ObjectDisposedException(nameof(RedisDeployment));
-            }
-            catch (Exception e) when (guard?.Translate(e) is { } refused)
-            {
-                throw refused;
-            }
-            catch (Exception e) when (!byText && RedisScript.IsUnknown(e))
-            {
-                byText = true;
-            }
-            catch (Exception e) when (PermissionDenied.Explain(e, script.Name, script.Text, keys[0]) is { } explained)
-            {
-                throw explained;
-            }
-            catch (Exception e) when (RedisFailure.Of(e) != RedisFailureKind.Final)
-            {
-                await at.WaitForRetryAsync(e, script.Repeatable, start, cancellationToken).ConfigureAwait(false);
-                (at, byText) = (owner?.Invoke(keys[0]) ?? this, false);
-                route = at.Route;
-                if (epoch >= 0 && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
-                {
-                    // Another region may have become active in the meantime.
-                    epoch = await guard!.EnterAsync(cancellationToken).ConfigureAwait(false);
-                }
-            }
+            await ValueLimit.CheckAsync(this, arguments).ConfigureAwait(false);
+            return await RetryAsync(
+                (database, byText) => byText ? guarded.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
+                    : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster),
+                keys[0], script.Repeatable, isGuarded: !script.IsForAnyRegion, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
+        {
+            throw explained;
         }
     }
 
-    private async Task<T> RunWithRetriesAsync<T>(
+    private Task<T> RunWithRetriesAsync<T>(
         Func<IDatabase, Task<T>> command, bool repeatable, RedisKey? key, CancellationToken cancellationToken)
+        => RetryAsync((database, _) => command(database), key, repeatable, isGuarded: false, cancellationToken).AsTask();
+
+    /// <summary>Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.</summary>
+    /// <param name="sendAsync">
+    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the server needs the text of
+    /// the script.
+    /// </param>
+    /// <param name="key">The key that determines the shard of a retry; null to stay on this shard.</param>
+    /// <param name="repeatable">true to retry also after a lost reply.</param>
+    /// <param name="isGuarded">true if the result counts only while this region is active.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<T> RetryAsync<T>(
+        Func<IDatabase, bool, Task<T>> sendAsync, RedisKey? key, bool repeatable, bool isGuarded, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var at = this;
-        var route = Route;
-        if (guard is not null && route is { Primary: null })
+        var (at, byText, mayBeApplied) = (this, false, false);
+        // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
+        var epoch = guard is not null && (isGuarded || Route is { Primary: null })
+            ? await guard.EnterAsync(cancellationToken).ConfigureAwait(false) : -1;
+        try
         {
-            // The Sentinels of a standby region report no primary. Fail immediately instead of waiting for one.
-            await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
-        }
-        while (true)
-        {
-            var database = await at.GetDatabaseAsync(route, cancellationToken).ConfigureAwait(false);
-            try
+            while (true)
             {
-                var sent = command(database);
-                var result = cancellationToken.CanBeCanceled ? await sent.WaitAsync(cancellationToken).ConfigureAwait(false) : await sent
-                    .ConfigureAwait(false);
-                route?.Observer.OnCommandSucceeded(start);
-                return result;
-            }
-            catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
-            {
-                throw new ObjectDisposedException(nameof(RedisDeployment));
-            }
-            catch (Exception e) when (RedisFailure.Of(e) != RedisFailureKind.Final)
-            {
-                await at.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
-                at = key is { } k && owner is not null ? owner(k) : this;
-                route = at.Route;
-                if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
+                var database = await at.GetDatabaseAsync(at.Route, cancellationToken).ConfigureAwait(false);
+                try
                 {
-                    await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+                    // A cancellation only ends the wait. The command has already been sent and may still be applied.
+                    var result = await sendAsync(database, byText).WaitAsync(cancellationToken).ConfigureAwait(false);
+                    at.Route?.Observer.OnCommandSucceeded(start);
+                    if (guard is not null && isGuarded)
+                    {
+                        await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
+                    }
+                    return result;
+                }
+                catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
+                {
+                    throw new ObjectDisposedException(nameof(RedisDeployment));
+                }
+                catch (Exception e) when (guard?.Translate(e) is { } refused)
+                {
+                    throw refused;
+                }
+                catch (Exception e) when (!byText && RedisScript.IsUnknown(e))
+                {
+                    byText = true;
+                }
+                catch (Exception e) when (e is not RedisOutcomeUnknownException && RedisFailure.Of(e) != RedisFailureKind.Final)
+                {
+                    mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
+                    await at.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
+                    (at, byText) = (key is { } moved && owner is not null ? owner(moved) : this, false);
+                    if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
+                    {
+                        // Another region may have become active in the meantime.
+                        epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+                    }
                 }
             }
+        }
+        catch (Exception e) when (mayBeApplied && RedisFailure.ImpliesNotApplied(e))
+        {
+            throw new RedisOutcomeUnknownException(e);
         }
     }
 

@@ -1,0 +1,113 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using AspireRedis.Coordination.Failover.Tls;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Support;
+
+/// <summary>A proxy in front of one server that loses a reply or delays a request. Disposing it makes the server unreachable.</summary>
+/// <remarks>Clients connect without TLS, because the proxy reads their requests. The proxy itself uses TLS if Redis does.</remarks>
+internal sealed class FaultyProxy : IDisposable
+{
+    private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+    private readonly CancellationTokenSource _closed = new();
+    private readonly ConfigurationOptions _server;
+    private Fault? _fault;
+
+    public FaultyProxy(string connectionString)
+    {
+        _server = RedisConnectionString.Parse(connectionString);
+        _listener.Start();
+        ConnectionString = _listener.LocalEndpoint.ToString()!;
+        _ = AcceptAsync();
+    }
+
+    public string ConnectionString { get; }
+
+    /// <summary>
+    /// Forwards the next request that contains a text, and drops its reply. Then calls <paramref name="meanwhile"/>, and closes the
+    /// connection. The server must already have the script in its cache.
+    /// </summary>
+    /// <returns>A task that completes when the reply was dropped.</returns>
+    public Task LoseReplyTo(string text, Func<Task>? meanwhile = null) => Arm(new Fault(text, null, meanwhile));
+
+    /// <summary>Holds the next request that contains a text until <paramref name="until"/> completes.</summary>
+    /// <returns>A task that completes when the request has reached the proxy.</returns>
+    public Task Delay(string text, Task until) => Arm(new Fault(text, until, null));
+
+    public void Dispose()
+    {
+        _closed.Cancel();
+        _listener.Dispose();
+    }
+
+    private Task Arm(Fault fault)
+    {
+        Volatile.Write(ref _fault, fault);
+        return fault.Happened.Task;
+    }
+
+    private async Task AcceptAsync()
+    {
+        while (true)
+        {
+            _ = ServeAsync(await _listener.AcceptTcpClientAsync(_closed.Token));
+        }
+    }
+
+    private async Task ServeAsync(TcpClient client)
+    {
+        using var server = new TcpClient { NoDelay = true };
+        using var closing = client;
+        client.NoDelay = true;
+        await server.Client.ConnectAsync(_server.EndPoints[0]);
+        var toClient = client.GetStream();
+        var toServer = _server.Ssl
+            ? await NodeTls.AuthenticateAsync(server.GetStream(), _server, _server.EndPoints[0], _closed.Token) : server.GetStream();
+        Fault? losing = null;
+        await Task.WhenAny(RequestsAsync(), RepliesAsync());
+
+        async Task RequestsAsync()
+        {
+            var buffer = new byte[64 * 1024];
+            for (int read; (read = await toClient.ReadAsync(buffer, _closed.Token)) > 0;)
+            {
+                if (_fault is { } fault && Encoding.Latin1.GetString(buffer, 0, read).Contains(fault.Text, StringComparison.Ordinal)
+                    && Interlocked.CompareExchange(ref _fault, null, fault) == fault)
+                {
+                    if (fault.Delay is null)
+                    {
+                        Volatile.Write(ref losing, fault);
+                    }
+                    else
+                    {
+                        fault.Happened.SetResult();
+                        await fault.Delay;
+                    }
+                }
+                await toServer.WriteAsync(buffer.AsMemory(0, read));
+            }
+        }
+
+        async Task RepliesAsync()
+        {
+            var buffer = new byte[64 * 1024];
+            for (int read; (read = await toServer.ReadAsync(buffer, _closed.Token)) > 0;)
+            {
+                if (Volatile.Read(ref losing) is { } fault)
+                {
+                    await (fault.Meanwhile?.Invoke() ?? Task.CompletedTask);
+                    fault.Happened.SetResult();
+                    return;
+                }
+                await toClient.WriteAsync(buffer.AsMemory(0, read));
+            }
+        }
+    }
+
+    private sealed record Fault(string Text, Task? Delay, Func<Task>? Meanwhile)
+    {
+        public TaskCompletionSource Happened { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}
