@@ -2,6 +2,7 @@ using System.Threading.RateLimiting;
 using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 
@@ -15,6 +16,26 @@ public sealed class TimedLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         new FixedWindowLimit { Policy = "kind-fixed", PermitLimit = 5, Window = TimeSpan.FromMinutes(1) },
         new SlidingWindowLimit { Policy = "kind-sliding", PermitLimit = 5, Window = TimeSpan.FromMinutes(1) },
     };
+
+    [Fact]
+    public async Task Corrupt_key_fails_only_its_own_call_in_a_group()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var limit = new FixedWindowLimit { Policy = "corrupt", PermitLimit = 10, Window = TimeSpan.FromHours(1) };
+        var group = new ScriptGroup(limit.Script);
+        await client.Database.HashSetAsync("corrupt:7", "a", "b");
+
+        for (var round = 1; round <= 10; round++)
+        {
+            var calls = Enumerable.Range(0, 20)
+                .Select(i => group.CallAsync(client.Deployment, [$"corrupt:{i}"], limit.Arguments(1, "")).AsTask()).ToList();
+
+            var thrown = await Assert.ThrowsAsync<RedisServerException>(() => calls[7]);
+            Assert.Equal(RedisErrorKind.WrongType, thrown.Kind);
+            calls.RemoveAt(7);
+            Assert.All(await Task.WhenAll(calls), reply => Assert.Equal(10 - round, TimedRateLimiter.DecisionOf(reply).Remaining));
+        }
+    }
 
     [Trait("Category", "Long")]
     [Fact]

@@ -201,9 +201,5 @@ local function run(operation, lease, queue, fence, holder, timeout, ttl)
 end
 
 if #KEYS == 3 then return run(ARGV[1], KEYS[1], KEYS[2], KEYS[3], ARGV[2], ARGV[3], ARGV[4]) end
-local replies = {}
-for i = 1, #KEYS / 3 do
-  local k, a = 3 * i, 4 * i
-  replies[i] = run(ARGV[a - 3], KEYS[k - 2], KEYS[k - 1], KEYS[k], ARGV[a - 2], ARGV[a - 1], ARGV[a])
-end
-return replies
+--@include each-call
+return each_call(3, function(k, a) return run(ARGV[a + 1], KEYS[k + 1], KEYS[k + 2], KEYS[k + 3], unpack(ARGV, a + 2, a + 4)) end)

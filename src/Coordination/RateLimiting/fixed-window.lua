@@ -43,9 +43,7 @@ local function take(key, permits, wanted, limit, window, last)
   return struct.pack('<dddddd', outcome, math.max(0, limit - used), wait, used > 0 and left or 0, ahead, start)
 end
 
-local answers, each = {}, #ARGV / #KEYS
-for i = 1, #KEYS do
-  local a = each * i
-  answers[i] = take(KEYS[i], tonumber(ARGV[a - 4]), tonumber(ARGV[a - 3]), tonumber(ARGV[a - 2]), tonumber(ARGV[a - 1]), ARGV[a])
-end
-return #KEYS == 1 and answers[1] or answers
+--@include each-call
+return each_call(1, function(k, a)
+  return take(KEYS[k + 1], tonumber(ARGV[a + 1]), tonumber(ARGV[a + 2]), tonumber(ARGV[a + 3]), tonumber(ARGV[a + 4]), ARGV[a + 5])
+end)

@@ -96,10 +96,8 @@ local function take(key, permits, wanted, limit, window, segments, last)
     used > 0 and (current + slots) * size - now or 0, ahead, current)
 end
 
-local answers, each = {}, #ARGV / #KEYS
-for i = 1, #KEYS do
-  local a = each * i
-  answers[i] = take(KEYS[i], tonumber(ARGV[a - 5]), tonumber(ARGV[a - 4]), tonumber(ARGV[a - 3]), tonumber(ARGV[a - 2]),
-    tonumber(ARGV[a - 1]), ARGV[a])
-end
-return #KEYS == 1 and answers[1] or answers
+--@include each-call
+return each_call(1, function(k, a)
+  return take(KEYS[k + 1], tonumber(ARGV[a + 1]), tonumber(ARGV[a + 2]), tonumber(ARGV[a + 3]), tonumber(ARGV[a + 4]),
+    tonumber(ARGV[a + 5]), ARGV[a + 6])
+end)

@@ -16,8 +16,8 @@ namespace AspireRedis.Coordination;
 /// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent together, in order of
 /// arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same slot are combined.
 /// <para>
-/// If the server rejects a group because of one call, all calls in the group are retried one by one. If the reply to a group is lost, the
-/// group is retried only if the script is repeatable.
+/// An error in one call fails only that call; see <c>each-call.lua</c>. If the reply to a group is lost, the group is retried only if the
+/// script is repeatable.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
@@ -131,21 +131,40 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
         {
             RedisKey[] keys = [.. calls.SelectMany(static c => c.Keys)];
             var replies = await RunAsync(calls[0].Deployment, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
-            Interlocked.Add(ref _underWay, -calls.Count);
             for (var i = 0; i < calls.Count; i++)
             {
-                calls[i].Completion.SetResult(write is null ? replies[i] : replies);
+                Complete(calls[i], write is null ? replies[i] : replies);
             }
         }
         catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
-            // The server has already run the calls before the one that failed. They can safely run again.
-            calls.ForEach(call => _ = SendAloneAsync(call, mayHaveRun: true));
+            // The group was refused as a whole, for example because the user has no permission for one of its keys.
+            calls.ForEach(call => _ = SendAloneAsync(call, mayHaveRun: write is not null));
         }
         catch (Exception e)
         {
             Interlocked.Add(ref _underWay, -calls.Count);
             calls.ForEach(call => call.Completion.SetException(e));
+        }
+    }
+
+    private void Complete(Call call, RedisResult reply)
+    {
+        var error = reply.Length == 2 && (string?)reply[0] == "failed" ? RedisFailure.OfReply((string)reply[1]!) : null;
+        if (error is not null && (script.Repeatable || RedisFailure.Of(error) == RedisFailureKind.NotApplied))
+        {
+            // Alone, the call is retried during a failover, and otherwise fails with the usual exception.
+            _ = SendAloneAsync(call);
+            return;
+        }
+        Interlocked.Decrement(ref _underWay);
+        if (error is null)
+        {
+            call.Completion.SetResult(reply);
+        }
+        else
+        {
+            call.Completion.SetException(error);
         }
     }
 
