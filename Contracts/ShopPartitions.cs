@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Contracts;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Inventory.Reservations;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using StackExchange.Redis;
 
 namespace AspireRedis.Notifications;

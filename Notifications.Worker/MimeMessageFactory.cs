@@ -1,7 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Options;
 using MimeKit;
 

@@ -2,7 +2,6 @@ using AspireRedis.Client;
 using AspireRedis.Client.RateLimiting;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Orders;
 using AspireRedis.Orders.Placing;
 using AspireRedis.Orders.Settling;

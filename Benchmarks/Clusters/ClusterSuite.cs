@@ -4,7 +4,6 @@ using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Benchmarks.Streams;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Switchover;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Benchmarks.Clusters;

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Benchmarks.Locks;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Locks;

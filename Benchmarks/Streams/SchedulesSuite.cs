@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Benchmarks.Streams;
 

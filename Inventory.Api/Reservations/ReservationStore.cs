@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Inventory.Products;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;

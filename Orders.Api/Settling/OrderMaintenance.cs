@@ -1,6 +1,5 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 

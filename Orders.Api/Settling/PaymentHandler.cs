@@ -1,5 +1,5 @@
 using AspireRedis.Contracts;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Settling;

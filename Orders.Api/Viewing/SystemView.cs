@@ -3,8 +3,6 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
 

@@ -14,5 +14,5 @@ public sealed class QuietStartTests(StartedAppHost host)
         // Does not check warnings, because some are legitimate on a busy machine. For example, Sentinel reports when it has received no CPU
         // time.
         => Assert.DoesNotContain(await host.StartLogs, e => e.Severity >= Error
-            || (e.Severity >= Warning && e.Category.StartsWith("AspireRedis.Coordination.Streams", StringComparison.Ordinal)));
+            || (e.Severity >= Warning && e.Category.StartsWith("AspireRedis.Coordination.ConsumerGroup", StringComparison.Ordinal)));
 }

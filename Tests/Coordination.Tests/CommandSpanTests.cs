@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Coordination.Tests.Topologies;

@@ -1,6 +1,3 @@
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.PubSub;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;

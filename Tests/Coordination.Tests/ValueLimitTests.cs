@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.PubSub;
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;

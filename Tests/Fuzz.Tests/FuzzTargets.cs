@@ -2,7 +2,7 @@ using System.Reflection;
 using AspireRedis.Chaos;
 using AspireRedis.Client;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using AspireRedis.Fuzzing.Targets;
 using AspireRedis.Inventory;
 using AspireRedis.Orders;

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Regions.Tests.Support;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;

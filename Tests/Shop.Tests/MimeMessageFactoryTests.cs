@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using AspireRedis.Notifications;
 using Microsoft.Extensions.Options;
 

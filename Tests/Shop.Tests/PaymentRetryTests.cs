@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Orders;
 using AspireRedis.Orders.Settling;
 using AspireRedis.Shop.Tests.Support;

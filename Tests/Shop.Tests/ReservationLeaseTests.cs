@@ -1,6 +1,5 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Inventory;
 using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;

@@ -1,8 +1,6 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination();   // Reads ConnectionStrings:redis, for example localhost:6379.

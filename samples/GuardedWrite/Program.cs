@@ -1,7 +1,7 @@
+using AspireRedis.Coordination;
+
 // A process may be paused for so long that its lease expires before it writes. Redis then rejects the write by its fencing token.
 // Run: dotnet run --project samples/GuardedWrite [connection string]
-using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 
 var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);

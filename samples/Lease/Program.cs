@@ -1,6 +1,5 @@
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.

@@ -1,8 +1,9 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Locking.Redlock;
+
 // A lease on several independent servers. It is held when a majority of the servers has granted it, so a minority may be down.
 // Run: dotnet run --project samples/Redlock host1:6379,host2:6379,host3:6379
 // The servers must have no replicas. A single server works for a first try, but then its failure loses the lease.
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Locking.Redlock;
 
 var nodes = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
 // A server that has restarted may have forgotten its leases. It therefore grants none until MaxTtl has passed.

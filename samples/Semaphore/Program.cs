@@ -1,6 +1,6 @@
-// A semaphore: at most two holders at a time across all processes. Run: dotnet run --project samples/Semaphore [connection string]
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
+
+// A semaphore: at most two holders at a time across all processes. Run: dotnet run --project samples/Semaphore [connection string]
 
 var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);

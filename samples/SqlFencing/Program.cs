@@ -1,13 +1,14 @@
-// Several instances add chairs to a stock in PostgreSQL, one at a time. If an instance is suspended while it holds the lease, the others
-// continue, and PostgreSQL rejects its late write. Run: dotnet run --project samples/Sql.AppHost
 using System.ComponentModel.DataAnnotations;
 using AspireRedis.Client;
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+
+// Several instances add chairs to a stock in PostgreSQL, one at a time. If an instance is suspended while it holds the lease, the others
+// continue, and PostgreSQL rejects its late write. Run: dotnet run --project samples/Sql.AppHost
 
 var builder = Host.CreateApplicationBuilder(args);
 builder.Logging.AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);

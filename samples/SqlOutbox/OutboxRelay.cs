@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

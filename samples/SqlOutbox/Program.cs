@@ -1,14 +1,14 @@
-// Saves each sale and its event in one transaction of PostgreSQL. A leader service then publishes the events to a Redis stream, in order.
-// Run: dotnet run --project samples/Sql.AppHost
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using SqlOutbox;
+
+// Saves each sale and its event in one transaction of PostgreSQL. A leader service then publishes the events to a Redis stream, in order.
+// Run: dotnet run --project samples/Sql.AppHost
 
 var builder = Host.CreateApplicationBuilder(args);
 builder.Logging.AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Hosting;
 

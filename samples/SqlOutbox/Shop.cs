@@ -1,7 +1,7 @@
 using System.ComponentModel.DataAnnotations;
 using System.ComponentModel.DataAnnotations.Schema;
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 
 namespace SqlOutbox;

@@ -1,5 +1,5 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace Streams;
 

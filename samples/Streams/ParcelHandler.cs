@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace Streams;
 

@@ -1,11 +1,11 @@
-// A producer, and a consumer group that handles each event at least once. Run: dotnet run --project samples/Streams [connection string]
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Streams;
+
+// A producer, and a consumer group that handles each event at least once. Run: dotnet run --project samples/Streams [connection string]
 
 var builder = Host.CreateApplicationBuilder();
 builder.Logging.SetMinimumLevel(LogLevel.Error);

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 

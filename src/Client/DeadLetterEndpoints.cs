@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.HttpResults;

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Jobs;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.HttpResults;

@@ -1,10 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
-using AspireRedis.Coordination.Jobs;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Monitoring;
-using AspireRedis.Coordination.PubSub;
 using AspireRedis.Coordination.RateLimiting;
-using AspireRedis.Coordination.Streams;
 using Cronos;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;

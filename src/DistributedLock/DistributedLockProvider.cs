@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 using Medallion.Threading;
 
 namespace AspireRedis.DistributedLock;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

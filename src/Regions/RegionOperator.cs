@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

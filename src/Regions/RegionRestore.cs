@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Tls;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

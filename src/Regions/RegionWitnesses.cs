@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
@@ -106,7 +105,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         var answers = await AskAllAsync(database => database.ScriptEvaluateAsync(s_handOver, [keys.Lease, keys.Fence, s_last],
             [Owner(from), Owner(to), (long)_options.LeaseTtl.TotalMilliseconds, token, new RegionPermit(to, token).ToString()]),
             cancellationToken).ConfigureAwait(false);
-        var until = Coordination.Locking.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
+        var until = Coordination.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
         return answers.Count(a => (int)a == 1) >= Majority && until > _clock.GetTimestamp() ? new RegionLease(to, token, until) : null;
     }
 
@@ -162,7 +161,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         var asked = _clock.GetTimestamp();
         var round = Nodes.Ask(Lease, Owner(region), _options.LeaseTtl, token);
         var outcome = await Nodes.OutcomeAsync(round, _options.LeaseTtl, cancellationToken).ConfigureAwait(false);
-        var until = Coordination.Locking.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
+        var until = Coordination.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
         return (round.Quorum.IsReached && until > _clock.GetTimestamp() ? new RegionLease(region, token, until) : null, round, outcome);
     }
 

@@ -1,5 +1,4 @@
 using AspireRedis.Client;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;

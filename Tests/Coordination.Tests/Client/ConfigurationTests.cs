@@ -1,5 +1,4 @@
 using AspireRedis.Client;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 

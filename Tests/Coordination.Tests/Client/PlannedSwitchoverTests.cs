@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using AspireRedis.Client;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Switchover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;

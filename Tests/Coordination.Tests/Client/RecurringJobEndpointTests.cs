@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Client;
-using AspireRedis.Coordination.Jobs;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 

@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using AspireRedis.Client;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.PubSub;
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;

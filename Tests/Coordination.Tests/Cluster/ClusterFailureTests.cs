@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Switchover;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;

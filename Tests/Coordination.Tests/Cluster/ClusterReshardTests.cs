@@ -1,6 +1,4 @@
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;

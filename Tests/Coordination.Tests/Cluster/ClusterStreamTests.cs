@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.PubSub;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;

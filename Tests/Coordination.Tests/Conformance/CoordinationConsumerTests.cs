@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.PubSub;
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Jobs;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Support;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;

@@ -1,5 +1,4 @@
 using System.Globalization;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Puppet.StreamWorkers;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Globalization;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.StreamWorkers;
 using AspireRedis.Testing;

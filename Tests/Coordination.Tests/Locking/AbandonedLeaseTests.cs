@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 using StackExchange.Redis;

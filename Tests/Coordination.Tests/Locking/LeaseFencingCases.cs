@@ -1,5 +1,4 @@
 using System.Globalization;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 using StackExchange.Redis;

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.PubSub;
 
 namespace AspireRedis.Coordination.Tests.PubSub;
 

@@ -1,5 +1,4 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.LocalServers;

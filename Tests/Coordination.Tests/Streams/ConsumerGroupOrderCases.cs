@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 

@@ -1,6 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 

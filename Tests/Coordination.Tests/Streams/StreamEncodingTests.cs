@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;

@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
-using AspireRedis.Coordination.Streams;
 using FsCheck;
 using FsCheck.Fluent;
 using StackExchange.Redis;

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Locking;
-
 namespace AspireRedis.Coordination.Tests.Support;
 
 /// <summary>Gives tests access to internal details of a lease.</summary>

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Coordination.Tests.Support;
 

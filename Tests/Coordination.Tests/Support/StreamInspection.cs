@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
 

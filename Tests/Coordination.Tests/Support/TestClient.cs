@@ -1,8 +1,6 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.RateLimiting;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Coordination.Switchover;
 using AspireRedis.Coordination.Tests.Cluster;

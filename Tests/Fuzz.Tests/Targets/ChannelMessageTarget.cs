@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.PubSub;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Fuzzing.Targets;
 

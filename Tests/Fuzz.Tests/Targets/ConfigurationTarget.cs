@@ -1,7 +1,7 @@
 using AspireRedis.Client;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Regions;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 

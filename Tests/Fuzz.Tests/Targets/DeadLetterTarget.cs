@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using StackExchange.Redis;
 
 namespace AspireRedis.Fuzzing.Targets;

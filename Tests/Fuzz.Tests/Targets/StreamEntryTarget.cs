@@ -1,6 +1,6 @@
 using System.Text.Json;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 using StackExchange.Redis;
 
 namespace AspireRedis.Fuzzing.Targets;

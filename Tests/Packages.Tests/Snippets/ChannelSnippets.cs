@@ -1,7 +1,5 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.PubSub;
-using AspireRedis.Coordination.Streams;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;

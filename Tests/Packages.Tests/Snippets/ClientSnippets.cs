@@ -1,7 +1,5 @@
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using Microsoft.AspNetCore.Builder;
 using static AspireRedis.Packages.Tests.Snippets.EventSnippets;
 

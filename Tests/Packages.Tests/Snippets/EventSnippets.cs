@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using Microsoft.AspNetCore.Builder;
 
 namespace AspireRedis.Packages.Tests.Snippets;

@@ -1,6 +1,5 @@
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.DistributedLock;
 using Medallion.Threading;
 using Microsoft.Extensions.DependencyInjection;

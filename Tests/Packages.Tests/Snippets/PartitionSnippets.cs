@@ -1,6 +1,5 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 

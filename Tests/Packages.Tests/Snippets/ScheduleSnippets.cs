@@ -1,9 +1,6 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Client;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Jobs;
-using AspireRedis.Coordination.Locking;
-using AspireRedis.Coordination.Streams;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 using static AspireRedis.Packages.Tests.Snippets.EventSnippets;

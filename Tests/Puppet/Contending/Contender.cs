@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 using AspireRedis.Puppet.Contending.Locks;
 using StackExchange.Redis;
 

@@ -1,8 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.RateLimiting;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

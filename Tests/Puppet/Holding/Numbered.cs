@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.Holding;
 

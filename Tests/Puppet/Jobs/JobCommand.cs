@@ -1,7 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Jobs;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 

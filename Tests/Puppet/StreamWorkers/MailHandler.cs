@@ -1,6 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 

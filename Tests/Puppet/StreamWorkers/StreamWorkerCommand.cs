@@ -1,6 +1,5 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Streams;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Regions.Tests.Support;
 

@@ -1,6 +1,4 @@
-using AspireRedis.Coordination.Locking;
-
-namespace AspireRedis.Coordination.Jobs;
+namespace AspireRedis.Coordination;
 
 /// <summary>A job that runs at the times of a cron expression, on one instance at a time.</summary>
 /// <remarks>

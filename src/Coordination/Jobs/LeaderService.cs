@@ -1,9 +1,8 @@
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Jobs;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Runs a service on one instance at a time: the one that holds the lease. Whenever an instance acquires the lease, it creates a new

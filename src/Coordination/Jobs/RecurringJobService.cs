@@ -2,14 +2,13 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using Cronos;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Jobs;
+namespace AspireRedis.Coordination;
 
 /// <summary>The schedule of a recurring job.</summary>
 /// <param name="Name">The name of the job.</param>

@@ -1,6 +1,6 @@
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Jobs;
+namespace AspireRedis.Coordination;
 
 /// <summary>Describes the state of a recurring job.</summary>
 /// <param name="Name">The name of the job.</param>

@@ -1,4 +1,4 @@
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Represents a time-limited right to use a resource, either alone or shared with other holders. Dispose the lease to release it.

@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>Acquires leases. Safe for concurrent use.</summary>
 /// <remarks><c>AddRedisCoordination</c> registers <see cref="RedisLeaseProvider"/>, which provides exclusive leases.</remarks>

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Diagnostics;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>An acquired lease. It renews itself in the background and detects when it is lost.</summary>
 /// <remarks>

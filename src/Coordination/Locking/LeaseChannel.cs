@@ -3,7 +3,7 @@ using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Receives the pub/sub messages that hand leases to waiters in this process. The first waiter opens the subscription, which then stays

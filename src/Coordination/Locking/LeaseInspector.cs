@@ -1,7 +1,7 @@
 using System.Globalization;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Shows which client holds a lease from a <see cref="RedisLeaseProvider"/>, and how many callers are waiting for it. Use this class only

@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>The Redis keys of a lease. They share a hash tag, so that a script can use all of them in a Redis Cluster.</summary>
 internal readonly struct LeaseKeys

@@ -1,4 +1,4 @@
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>Provides options for acquiring a lease.</summary>
 public sealed record LeaseOptions

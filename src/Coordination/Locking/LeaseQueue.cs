@@ -8,7 +8,7 @@ using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>Acquires, renews and releases leases of one kind. Safe for concurrent use.</summary>
 /// <remarks>

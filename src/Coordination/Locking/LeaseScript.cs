@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Runs the Lua script for one kind of lease: <c>lease.lua</c> for exclusive leases, and <c>permits.lua</c> for leases with several

@@ -3,7 +3,7 @@ using System.Diagnostics.Metrics;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Records the spans, metrics and log messages for one kind of lease. Spans and logs include the name of the lease. Metrics do not, because

@@ -1,6 +1,6 @@
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Represents a call that acquires a lease. The object exists until the call fails or the lease is released. Safe for concurrent use.

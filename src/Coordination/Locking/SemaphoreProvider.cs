@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace AspireRedis.Coordination.Locking;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Provides counting semaphores that work across processes. <c>AddRedisCoordination</c> registers <see cref="SemaphoreProvider"/>. Safe for

@@ -2,9 +2,8 @@ using System.Buffers;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Coordination.Streams;
 
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Converts messages to and from JSON objects. The metadata properties have the same names as in streams, and <c>data</c> contains the

@@ -2,7 +2,7 @@ using System.Diagnostics;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>Publishes messages to channels. Each message includes an id, the time of publication and the trace context.</summary>
 /// <remarks>Safe for concurrent use.</remarks>

@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>Subscribes to channels through the shared connection.</summary>
 /// <remarks>Safe for concurrent use.</remarks>

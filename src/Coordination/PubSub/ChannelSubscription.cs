@@ -3,11 +3,10 @@ using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Streams;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the buffer.

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>Describes a channel: its name, and the type and JSON contract of its messages.</summary>
 /// <typeparam name="T">The message type.</typeparam>

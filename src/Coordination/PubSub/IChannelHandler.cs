@@ -1,4 +1,4 @@
-namespace AspireRedis.Coordination.PubSub;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Handles the messages of a channel, one at a time. If a handler throws an exception, it is logged, and the next message is handled.

@@ -1,5 +1,4 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.Locking;
 
 namespace AspireRedis.Coordination.RateLimiting;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking;
 
 namespace AspireRedis.Coordination.RateLimiting;
 

@@ -1,9 +1,8 @@
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Runs one instance of a consumer group, which passes the events of a topic to a handler.</summary>
 /// <typeparam name="T">The event type.</typeparam>

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Lists, requeues and deletes dead letters: events that a consumer group could not handle.</summary>
 /// <remarks>

@@ -6,7 +6,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Converts an event to the fields of a stream entry, and back.</summary>
 /// <remarks>

@@ -1,8 +1,7 @@
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Streams.Consuming;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Handles the events of a topic.</summary>
 /// <typeparam name="T">The event type.</typeparam>

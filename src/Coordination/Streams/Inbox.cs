@@ -1,8 +1,7 @@
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>The options of an <see cref="Inbox"/>.</summary>
 public sealed class InboxOptions

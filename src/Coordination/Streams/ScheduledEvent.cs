@@ -1,6 +1,6 @@
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The time at which a scheduled event is due. Pass a <see cref="DateTimeOffset"/> or, for a delay, a <see cref="TimeSpan"/>.

@@ -2,7 +2,7 @@ using AspireRedis.Coordination.Failover;
 using System.Globalization;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Inspects, creates and deletes consumer groups.</summary>
 /// <remarks>

@@ -6,10 +6,10 @@ using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Consuming.EventProcessor"/>. The gauges report the
+/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Streams.Consuming.EventProcessor"/>. The gauges report the
 /// latest sample of each group that this process runs or monitors.
 /// </summary>
 internal static class StreamMetrics

@@ -7,7 +7,7 @@ using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Appends events to streams, now or at a later time.</summary>
 /// <remarks>

@@ -2,7 +2,7 @@ using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Removes old entries that every consumer group has handled.</summary>
 /// <remarks>

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Streams;
+namespace AspireRedis.Coordination;
 
 /// <summary>Describes a stream and its events: the key in Redis, and the name, schema version and JSON contract of the event.</summary>
 /// <typeparam name="T">The event type. Its JSON contract must describe an object.</typeparam>

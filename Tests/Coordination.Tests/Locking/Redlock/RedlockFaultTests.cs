@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;

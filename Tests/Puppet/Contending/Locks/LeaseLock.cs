@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Locking;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.Contending.Locks;
 

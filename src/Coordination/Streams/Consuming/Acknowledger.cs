@@ -1,5 +1,4 @@
 using System.Threading.Channels;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

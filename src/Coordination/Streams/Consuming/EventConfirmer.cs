@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

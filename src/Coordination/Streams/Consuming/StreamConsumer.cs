@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
