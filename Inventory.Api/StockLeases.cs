@@ -9,7 +9,7 @@ namespace AspireRedis.Inventory;
 /// Manages the leases that protect stock changes. The scripts that change the stock also check the fencing token, so that a paused holder
 /// cannot overwrite newer data.
 /// </summary>
-internal sealed class StockLeases(RedisLeaseProvider leases, ProductKeys keys, IOptions<ReservationOptions> options)
+internal sealed class StockLeases(ILeaseProvider leases, IRedisCommands redis, ProductKeys keys, IOptions<ReservationOptions> options)
 {
     /// <summary>
     /// Runs a script while no other client can change the stock of these products. Needs only one round trip if the leases are free.
@@ -18,8 +18,9 @@ internal sealed class StockLeases(RedisLeaseProvider leases, ProductKeys keys, I
     public Task<RedisResult> RunAsync(
         IEnumerable<string> skus, RedisScript script, RedisKey[] scriptKeys, RedisValue[] arguments, Durability durability,
         CancellationToken cancellationToken)
-        => leases.RunAsync([.. skus.Select(keys.Lease)], script, scriptKeys, arguments,
-            new LeaseOptions { Ttl = options.Value.LeaseTtl, Durability = durability }, cancellationToken);
+        => redis.EvaluateAsync(script, scriptKeys, arguments,
+            new() { Locks = [.. skus.Select(keys.Lease)], LockOptions = new() { Ttl = options.Value.LeaseTtl }, Durability = durability },
+            cancellationToken);
 
     /// <summary>Runs a change with several steps while no other client can change the stock of these products.</summary>
     /// <param name="skus">The products' SKUs.</param>

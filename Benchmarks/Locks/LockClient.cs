@@ -1,5 +1,6 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Locks;
@@ -13,11 +14,15 @@ internal sealed class LockClient : IAsyncDisposable
     {
         _deployment = deployment;
         Leases = new RedisLeaseProvider(deployment, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);
+        Commands = new RedisCommands(
+            deployment, new(deployment, Options.Create(new DurableWriterOptions())), new(deployment, Durability.Memory), Leases);
     }
 
     public IDatabase Database => _deployment.Database;
 
     public RedisLeaseProvider Leases { get; }
+
+    public IRedisCommands Commands { get; }
 
     public static async Task<LockClient> ConnectAsync(string connectionString)
         => new(await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString)));

@@ -29,7 +29,8 @@ internal static class UncontendedLeases
             await using var lease = await client.Leases.AcquireAsync($"uncontended:{worker}");
         }
 
-        Task GuardedAsync(int worker) => client.Leases.RunAsync($"uncontended:{worker}", s_sell, [$"item:{worker}"], [1]);
+        Task GuardedAsync(int worker)
+            => client.Commands.EvaluateAsync(s_sell, [$"item:{worker}"], [1], new() { Locks = [$"uncontended:{worker}"] });
     }
 
     /// <summary>Measures another lock library in the same way.</summary>

@@ -40,6 +40,7 @@ public static class ShopRedisUsers
             + " +discard",
         "(%R~redis:* +get +pttl)",
         "(~* +eval +evalsha)",
+        "(~commit:* +get +set +del)",
     ];
 
     private const string RateLimits = "(~ratelimit:* &lease-wake:* +exists +get +set +del +pttl +pexpire +hget +hmget +hset +hdel +hexists +hincrby"

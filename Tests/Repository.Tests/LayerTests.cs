@@ -15,6 +15,7 @@ public sealed partial class LayerTests
         ["src/Coordination"] =
         [
             "Diagnostics < Failover < Scripts < Durability < Locking < Streams < PubSub",
+            "Locking < Commands",
             "Locking < RateLimiting",
             "Locking < Jobs",
             "Durability < Monitoring",

@@ -5,6 +5,7 @@ using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
@@ -112,7 +113,9 @@ public sealed class ReservationLeaseTests(RedisFixture redis) : IClassFixture<Re
             _writer = new DurableWriter(deployment, new OptionsWrapper<DurableWriterOptions>(new()));
             var options = new OptionsWrapper<ReservationOptions>(Options);
             Leases = new RedisLeaseProvider(deployment, durable: _writer);
-            var leases = new StockLeases(Leases, s_keys, options);
+            var services = new ServiceCollection().AddSingleton(deployment).AddSingleton(_writer).AddSingleton(Leases);
+            services.AddRedisCoordination();
+            var leases = new StockLeases(Leases, services.BuildServiceProvider().GetRequiredService<IRedisCommands>(), s_keys, options);
             _products = new ProductStore(deployment, _writer, leases, s_keys, options);
             _store = new ReservationStore(deployment, _writer, leases, s_keys, options);
             _reservations = new ReservationService(_store, s_keys, leases);

@@ -87,6 +87,8 @@ public static class RedisCoordinationServiceCollectionExtensions
         Add(Create<ChannelPublisher>);
         Add(Create<ChannelSubscriber>);
         Add(Create<DurableWriter>);
+        Add(services => new DefaultDurability(services.GetRequiredService<RedisDeployment>()));
+        Add<IRedisCommands>(Create<RedisCommands>);
         Add(_ => new ServerReadings());
         return services.AddSingleton<IHostedService>(
             provider => ActivatorUtilities.CreateInstance<ServerMonitor>(provider.Deployment(key), key is null ? [] : [key]));

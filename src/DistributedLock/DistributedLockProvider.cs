@@ -44,12 +44,12 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
 
         public async ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
             TimeSpan timeout = default, CancellationToken cancellationToken = default)
-            => await leases.TryAcquireAsync(_resource, timeout, cancellationToken).ConfigureAwait(false) is { } lease
+            => await leases.TryAcquireAsync(_resource, Options(timeout), cancellationToken).ConfigureAwait(false) is { } lease
                 ? new Handle(lease) : null;
 
         public async ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
             TimeSpan? timeout = null, CancellationToken cancellationToken = default)
-            => new Handle(await leases.AcquireAsync(_resource, timeout ?? Timeout.InfiniteTimeSpan, cancellationToken)
+            => new Handle(await leases.AcquireAsync(_resource, Options(timeout ?? Timeout.InfiniteTimeSpan), cancellationToken)
                 .ConfigureAwait(false));
 
         public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default)
@@ -57,6 +57,8 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
 
         public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default)
             => AcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
+
+        private static LeaseOptions Options(TimeSpan timeout) => new() { WaitTimeout = timeout, UseNameAsKey = true };
     }
 
     private sealed class LeaseReaderWriterLock(LeaseLock read, LeaseLock write) : IDistributedReaderWriterLock

@@ -29,8 +29,8 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
 
         await using (await services.GetRequiredKeyedService<ILeaseProvider>("my-reports").AcquireAsync("several:lease"))
         {
-            Assert.True(await second.Database.KeyExistsAsync("several:lease"));
-            Assert.False(await first.Database.KeyExistsAsync("several:lease"));
+            Assert.True(await second.Database.KeyExistsAsync("several:lease:{default}"));
+            Assert.False(await first.Database.KeyExistsAsync("several:lease:{default}"));
         }
         await services.GetRequiredKeyedService<StreamProducer>("my-reports").AppendAsync(topic, new Numbered(7));
         await Eventually.TrueAsync(() => services.GetRequiredService<Recorder>().Numbers.Contains(7), "the event is consumed");

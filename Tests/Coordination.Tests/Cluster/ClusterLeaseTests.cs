@@ -101,14 +101,15 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
         foreach (var tag in Tags.OfAll(redis.Cluster))
         {
             var held = await client.Leases.AcquireAsync($"guarded:{tag}", s_waiting);
-            var running = client.Leases.RunAsync($"guarded:{tag}", GuardedScriptCases.Record, [$"record:{tag}"], ["a"], s_waiting);
+            var options = new ScriptOptions { Locks = [$"guarded:{tag}"], LockOptions = s_waiting };
+            var running = client.Commands.EvaluateAsync(GuardedScriptCases.Record, [$"record:{tag}"], ["a"], options);
             await UntilQueuedAsync(client, $"guarded:{tag}:queue");
             await held.DisposeAsync();
             Assert.Equal(1, (int)await running);
-            Assert.Equal(2, (int)await client.Leases.RunAsync($"guarded:{tag}", GuardedScriptCases.Record, [$"record:{tag}"], ["b"]));
+            Assert.Equal(2, (int)await client.Commands.EvaluateAsync(GuardedScriptCases.Record, [$"record:{tag}"], ["b"], options));
 
             await Assert.ThrowsAsync<ArgumentException>(
-                () => client.Leases.RunAsync($"guarded:{tag}", GuardedScriptCases.Record, ["record:{elsewhere}"], ["c"]));
+                () => client.Commands.EvaluateAsync(GuardedScriptCases.Record, ["record:{elsewhere}"], ["c"], options));
         }
     }
 

@@ -59,6 +59,6 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
         held.ThrowIfLost();
         Assert.Null(await client.Leases.TryAcquireAsync("failover:held"));
         await held.DisposeAsync();
-        Assert.False(await client.Database.KeyExistsAsync("failover:held"));
+        Assert.False(await client.Database.KeyExistsAsync("failover:held:{default}"));
     }
 }

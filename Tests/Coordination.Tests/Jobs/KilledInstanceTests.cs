@@ -62,7 +62,7 @@ public sealed class KilledInstanceTests
         async Task StartAsync(string ahead)
         {
             instances.Enqueue((PuppetProcess.Start("job", [own.ConnectionString, ahead]), ahead));
-            await Eventually.TrueAsync(async () => await client.Database.KeyExistsAsync("job:each-second")
+            await Eventually.TrueAsync(async () => await client.Database.KeyExistsAsync("job:each-second:{default}")
                 && await client.QueuedAsync("job:each-second") >= instances.Count - 1, "the instance waits for the lease");
         }
     }

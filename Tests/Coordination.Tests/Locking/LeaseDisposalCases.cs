@@ -76,7 +76,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
 
         await Task.WhenAll(contending).WaitAsync(TimeSpan.FromSeconds(30));
         await Eventually.TrueAsync(
-            async () => !await client.Database.KeyExistsAsync("disposed-busy") && await client.QueuedAsync("disposed-busy") == 0,
+            async () => !await client.Database.KeyExistsAsync("disposed-busy:{default}") && await client.QueuedAsync("disposed-busy") == 0,
             "no keys are left");
     }
 }

@@ -37,7 +37,7 @@ public sealed class LeaseDurabilityTests(DurableWriterTests.Pair redis) : IClass
         await held.DisposeAsync();
         await Assert.ThrowsAsync<NotDurableException>(() => waiting.WaitAsync(Eventually.DefaultBound));
         await Eventually.TrueAsync(
-            async () => !await client.Database.KeyExistsAsync("unsafe") && !await client.Database.KeyExistsAsync("handed-over"),
+            async () => !await client.Database.KeyExistsAsync("unsafe:{default}") && !await client.Database.KeyExistsAsync("handed-over:{default}"),
             "both leases are released");
         replica.Thaw();
 

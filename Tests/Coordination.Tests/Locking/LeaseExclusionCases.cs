@@ -25,7 +25,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
         Assert.False(lease.IsHeld);
         Assert.Throws<LeaseLostException>(lease.ThrowIfLost);
         Assert.False(lease.LostToken.IsCancellationRequested);
-        Assert.False(await one.Database.KeyExistsAsync("exclusion"));
+        Assert.False(await one.Database.KeyExistsAsync("exclusion:{default}"));
 
         await using var next = await other.Leases.AcquireAsync("exclusion", s_once);
         next.ThrowIfLost();
@@ -47,18 +47,18 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync("plain:1", s_once))
         {
-            Assert.False(await client.Database.StringSetAsync("plain:1", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
+            Assert.False(await client.Database.StringSetAsync("plain:1:{default}", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
         }
-        Assert.True(await client.Database.StringSetAsync("plain:1", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
+        Assert.True(await client.Database.StringSetAsync("plain:1:{default}", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
     }
 
     [Fact]
     public async Task A_client_that_uses_SET_NX_PX_excludes_us()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        Assert.True(await client.Database.StringSetAsync("plain:2", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
+        Assert.True(await client.Database.StringSetAsync("plain:2:{default}", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
         Assert.Null(await client.Leases.TryAcquireAsync("plain:2", s_once));
-        Assert.Equal("somebody", await client.Database.StringGetAsync("plain:2"));
+        Assert.Equal("somebody", await client.Database.StringGetAsync("plain:2:{default}"));
     }
 
     [Fact]
@@ -67,13 +67,13 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var stale = await client.Leases.AcquireAsync("stale-release", s_once with { AutoRenew = false });
         // Simulates that the TTL has expired while the holder was paused.
-        await client.Database.KeyDeleteAsync("stale-release");
+        await client.Database.KeyDeleteAsync("stale-release:{default}");
         await using var next = await client.Leases.AcquireAsync("stale-release", s_once);
-        var owner = await client.Database.StringGetAsync("stale-release");
+        var owner = await client.Database.StringGetAsync("stale-release:{default}");
 
         await stale.DisposeAsync();
 
-        Assert.Equal(owner, await client.Database.StringGetAsync("stale-release"));
+        Assert.Equal(owner, await client.Database.StringGetAsync("stale-release:{default}"));
         Assert.Null(await client.Leases.TryAcquireAsync("stale-release", s_once));
     }
 
@@ -85,6 +85,6 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
         await lease.DisposeAsync();
         await using var next = await client.Leases.AcquireAsync("twice", s_once);
         await lease.DisposeAsync();
-        Assert.True(await client.Database.KeyExistsAsync("twice"));
+        Assert.True(await client.Database.KeyExistsAsync("twice:{default}"));
     }
 }

@@ -57,7 +57,7 @@ public sealed class LeaseFailoverTests(SentinelFixture redis) : IClassFixture<Se
         Assert.True(after.Min() > highest, $"{after.Min()} after {highest}");
         Assert.Equal(after.Order(), after);
         await Eventually.TrueAsync(
-            async () => !await one.Database.KeyExistsAsync("failover:contended") && await one.QueuedAsync("failover:contended") == 0,
+            async () => !await one.Database.KeyExistsAsync("failover:contended:{default}") && await one.QueuedAsync("failover:contended") == 0,
             "no keys are left");
     }
 }

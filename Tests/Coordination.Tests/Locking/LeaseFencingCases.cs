@@ -29,9 +29,9 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
             last = await NextTokenAsync(client, "regressing", last);
         }
         // Simulates the promotion of a replica that had not received the last tokens.
-        Assert.True(await client.Database.KeyDeleteAsync("{regressing}:fence"));
+        Assert.True(await client.Database.KeyDeleteAsync("regressing:{default}:fence"));
         last = await NextTokenAsync(client, "regressing", last);
-        await client.Database.StringSetAsync("{regressing}:fence", last - 1000);
+        await client.Database.StringSetAsync("regressing:{default}:fence", last - 1000);
         await NextTokenAsync(client, "regressing", last);
     }
 
@@ -42,7 +42,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
         var last = await NextTokenAsync(client, "slow-clock", 0);
         // Simulates a token that was created by a primary whose clock is an hour ahead.
         last += 3_600_000_000;
-        await client.Database.StringSetAsync("{slow-clock}:fence", last);
+        await client.Database.StringSetAsync("slow-clock:{default}:fence", last);
         for (var i = 0; i < 20; i++)
         {
             last = await NextTokenAsync(client, "slow-clock", last);
@@ -56,7 +56,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
         await using var paused = await client.Leases.AcquireAsync("guarded", new LeaseOptions { AutoRenew = false });
         Assert.True(await WriteAsync(client, "guarded:count", paused, 1));
 
-        await client.Database.KeyDeleteAsync("guarded");
+        await client.Database.KeyDeleteAsync("guarded:{default}");
         await using var next = await client.Leases.AcquireAsync("guarded");
         Assert.True(await WriteAsync(client, "guarded:count", next, 2));
 

@@ -23,13 +23,13 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
         Assert.Equal(500, leases.Select(l => l.Resource).Distinct().Count());
         foreach (var lease in leases)
         {
-            Assert.Equal($"{lease.Owner}:{lease.FencingToken}", (string?)await client.Database.StringGetAsync(lease.Resource));
+            Assert.Equal($"{lease.Owner}:{lease.FencingToken}", (string?)await client.Database.StringGetAsync(LeaseKeys.Of(lease.Resource).Lease));
         }
         await Task.WhenAll(leases.Select(l => l.DisposeAsync().AsTask()));
         Assert.InRange(await client.CallsAsync("evalsha"), 1, 500);
         foreach (var lease in leases)
         {
-            Assert.False(await client.Database.KeyExistsAsync(lease.Resource));
+            Assert.False(await client.Database.KeyExistsAsync(LeaseKeys.Of(lease.Resource).Lease));
         }
     }
 
@@ -53,16 +53,16 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task One_that_is_refused_fails_alone()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.ListRightPushAsync("refused:25", "not a lease");
+        await client.Database.ListRightPushAsync("refused:25:{default}", "not a lease");
         var attempts = Enumerable.Range(0, 50).Select(i => client.Leases.TryAcquireAsync($"refused:{i}", s_noWait)).ToList();
         await Assert.ThrowsAsync<RedisServerException>(() => attempts[25]);
         attempts.RemoveAt(25);
         foreach (var lease in await Task.WhenAll(attempts))
         {
             // This also applies to the leases that the group acquired before the one that failed.
-            Assert.Equal($"{lease!.Owner}:{lease!.FencingToken}", (string?)await client.Database.StringGetAsync(lease!.Resource));
+            Assert.Equal($"{lease!.Owner}:{lease!.FencingToken}", (string?)await client.Database.StringGetAsync(LeaseKeys.Of(lease!.Resource).Lease));
             await lease.DisposeAsync();
-            Assert.False(await client.Database.KeyExistsAsync(lease.Resource));
+            Assert.False(await client.Database.KeyExistsAsync(LeaseKeys.Of(lease.Resource).Lease));
         }
     }
 
@@ -76,7 +76,7 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
             var leases = await Task.WhenAll(Enumerable.Range(0, 50).Select(i => client.Leases.AcquireAsync($"forgotten:{i}")));
             await client.Database.ExecuteAsync("SCRIPT", "FLUSH");
             await Task.WhenAll(leases.Select(l => l.DisposeAsync().AsTask()));
-            Assert.Equal(0, await client.Database.KeyExistsAsync([.. leases.Select(l => (RedisKey)l.Resource)]));
+            Assert.Equal(0, await client.Database.KeyExistsAsync([.. leases.Select(l => LeaseKeys.Of(l.Resource).Lease)]));
         }
     }
 

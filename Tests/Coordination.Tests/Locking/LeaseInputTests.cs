@@ -115,9 +115,9 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync(resource))
         {
-            Assert.True(await client.Database.KeyExistsAsync(resource));
+            Assert.True(await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease));
             Assert.Null(await client.Leases.TryAcquireAsync(resource));
         }
-        Assert.False(await client.Database.KeyExistsAsync(resource));
+        Assert.False(await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease));
     }
 }

@@ -53,8 +53,8 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // Creates the state after a hand-off. The next holder is first in the queue, marked with an asterisk, followed by another waiter.
         var claimant = $"{new string('a', 32)}.1";
-        await client.Database.StringSetAsync("claim", $"{claimant}:1700000000000001", TimeSpan.FromSeconds(60));
-        await client.Database.SortedSetAddAsync("{claim}:queue",
+        await client.Database.StringSetAsync("claim:{default}", $"{claimant}:1700000000000001", TimeSpan.FromSeconds(60));
+        await client.Database.SortedSetAddAsync("claim:{default}:queue",
             [new($"*{claimant}", 1700000000000001), new($"{new string('b', 32)}.1", 1700000000000002)]);
 
         var status = await new LeaseInspector(client.Deployment).DescribeAsync("claim");
@@ -67,8 +67,8 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var inspector = new LeaseInspector(client.Deployment);
-        await client.Database.StringSetAsync("foreign", "host:7:x");
-        await client.Database.HashSetAsync("no-lease", "a", "b");
+        await client.Database.StringSetAsync("foreign:{default}", "host:7:x");
+        await client.Database.HashSetAsync("no-lease:{default}", "a", "b");
 
         var statuses = await inspector.DescribeAsync(["foreign", "free"]);
         Assert.Equal([new LeaseStatus("foreign", "host:7:x", null, null, 0, 0), new LeaseStatus("free", null, null, null, 0, 0)], statuses);

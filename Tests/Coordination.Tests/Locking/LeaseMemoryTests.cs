@@ -69,8 +69,8 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await _client.Leases.AcquireAsync("full:claim", s_long);
         // Adds a waiter whose process has exited.
-        await _client.Database.SortedSetAddAsync("{full:claim}:queue", $"{Guid.NewGuid():N}.1", held.FencingToken + 1);
-        await _client.Database.StringAppendAsync("{full:claim}:fence", "q");
+        await _client.Database.SortedSetAddAsync("full:claim:{default}:queue", $"{Guid.NewGuid():N}.1", held.FencingToken + 1);
+        await _client.Database.StringAppendAsync("full:claim:{default}:fence", "q");
         var waiting = other.Leases.AcquireAsync("full:claim", s_long);
         await _client.UntilQueuedAsync("full:claim", 2);
         await LimitAsync(1);

@@ -31,7 +31,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
         Assert.Throws<LeaseLostException>(lease.ThrowIfLost);
         Server.Thaw();
         await lease.DisposeAsync();
-        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("frozen"),
+        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("frozen:{default}"),
             "a late renewal does not block other clients");
     }
 
@@ -63,7 +63,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
         await using var lease = await client.Leases.AcquireAsync("blink", new LeaseOptions { Ttl = TimeSpan.FromSeconds(60) });
         own.Server.Kill();
         await own.Server.StartAsync();
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("blink"), "the client is connected again");
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("blink:{default}"), "the client is connected again");
 
         lease.ThrowIfLost();
         Assert.False(lease.LostToken.IsCancellationRequested);

@@ -48,14 +48,14 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         var name = $"overtake:{fenceIsEvicted}";
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.StringSetAsync(name, "somebody");
+        await client.Database.StringSetAsync(LeaseKeys.Of(name).Lease, "somebody");
         var first = client.Leases.AcquireAsync(name, s_long);
         await client.UntilQueuedAsync(name, 1);
         // Releases the lease in the same way as a client without queue support: no waiter is woken.
-        await client.Database.KeyDeleteAsync(name);
+        await client.Database.KeyDeleteAsync(LeaseKeys.Of(name).Lease);
         if (fenceIsEvicted)
         {
-            Assert.True(await client.Database.KeyDeleteAsync($"{{{name}}}:fence"));
+            Assert.True(await client.Database.KeyDeleteAsync(LeaseKeys.Of(name).Fence));
         }
 
         Assert.Null(await client.Leases.TryAcquireAsync(name, s_long with { WaitTimeout = TimeSpan.Zero }));
@@ -77,7 +77,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
         var held = await client.Leases.AcquireAsync("evicted", s_long);
         var waiting = other.Leases.AcquireAsync("evicted", s_long);
         await client.UntilQueuedAsync("evicted", 1);
-        Assert.True(await client.Database.KeyDeleteAsync("{evicted}:fence"));
+        Assert.True(await client.Database.KeyDeleteAsync("evicted:{default}:fence"));
 
         await held.DisposeAsync();
 
@@ -169,13 +169,13 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task The_releaser_may_die_after_it_has_handed_over_to_a_dead_waiter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.StringSetAsync("two-dead", "somebody");
+        await client.Database.StringSetAsync("two-dead:{default}", "somebody");
         await using var puppet = PuppetProcess.Start("queue", [redis.ConnectionString, "two-dead", "2"]);
         await client.UntilQueuedAsync("two-dead", 2);
         var next = client.Leases.AcquireAsync("two-dead", s_long);
         await client.UntilQueuedAsync("two-dead", 3);
         puppet.Kill();
-        await client.Database.KeyDeleteAsync("two-dead");
+        await client.Database.KeyDeleteAsync("two-dead:{default}");
 
         // This client hands the lease to the first waiter, and then disconnects.
         await using (var passer = await TestClient.ConnectAsync(redis.ConnectionString))
@@ -325,10 +325,10 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task Waiters_queue_again_when_the_queue_is_lost()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.StringSetAsync("lost-queue", "somebody", TimeSpan.FromSeconds(5));
+        await client.Database.StringSetAsync("lost-queue:{default}", "somebody", TimeSpan.FromSeconds(5));
         var waiting = Enumerable.Range(0, 5).Select(_ => client.Leases.AcquireAsync("lost-queue", s_long)).ToList();
         await client.UntilQueuedAsync("lost-queue", 5);
-        Assert.True(await client.Database.KeyDeleteAsync("{lost-queue}:queue"));
+        Assert.True(await client.Database.KeyDeleteAsync("lost-queue:{default}:queue"));
 
         foreach (var _ in Enumerable.Range(0, 5))
         {
@@ -348,13 +348,13 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
         var waiting = client.Leases.AcquireAsync("mortal", s_long, cancellation.Token);
         await client.UntilQueuedAsync("mortal", 1);
 
-        var left = await client.Database.KeyTimeToLiveAsync("{mortal}:queue");
+        var left = await client.Database.KeyTimeToLiveAsync("mortal:{default}:queue");
 
         // The queue must not expire while the waiter sleeps. Otherwise, the waiter would lose its position.
         Assert.InRange(left ?? TimeSpan.MaxValue, s_long.Ttl, 2 * s_long.Ttl);
         await cancellation.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiting);
-        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("{mortal}:queue"), "the queue is deleted");
+        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("mortal:{default}:queue"), "the queue is deleted");
     }
 
     [Fact]
@@ -362,7 +362,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString, configure: o => o.AsyncTimeout = 2000);
-        await client.Database.StringSetAsync("ambiguous", "somebody", TimeSpan.FromSeconds(3));
+        await client.Database.StringSetAsync("ambiguous:{default}", "somebody", TimeSpan.FromSeconds(3));
         var waiting = client.Leases.AcquireAsync("ambiguous", s_long);
         await client.UntilQueuedAsync("ambiguous", 1);
         // When the TTL expires, the waiter sends a command to the suspended server. The command times out, but takes effect later.
@@ -373,7 +373,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
         server.Server.Thaw();
 
         var lease = await waiting.WaitAsync(s_bound);
-        Assert.True(await client.Database.KeyTimeToLiveAsync("ambiguous") > s_long.HandoffTimeout);
+        Assert.True(await client.Database.KeyTimeToLiveAsync("ambiguous:{default}") > s_long.HandoffTimeout);
         await lease.DisposeAsync();
         await NothingIsLeftAsync(client, "ambiguous");
     }
@@ -385,7 +385,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
         var ttl = TimeSpan.FromSeconds(4);
         for (var round = 0; round < 2; round++)
         {
-            Assert.True(await client.Database.StringSetAsync("mixed", "somebody", ttl, When.NotExists));
+            Assert.True(await client.Database.StringSetAsync("mixed:{default}", "somebody", ttl, When.NotExists));
             var waiting = Enumerable.Range(0, 3).Select(_ => client.Leases.AcquireAsync("mixed", s_long)).ToList();
             await client.UntilQueuedAsync("mixed", 3);
             Assert.DoesNotContain(waiting, w => w.IsCompleted);
@@ -393,7 +393,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
             // waiters.
             if (round > 0)
             {
-                Assert.True(await DeleteIfAsync(client, "mixed", "somebody"));
+                Assert.True(await DeleteIfAsync(client, "mixed:{default}", "somebody"));
             }
             while (waiting.Count > 0)
             {
@@ -401,8 +401,8 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
                 waiting.Remove(next);
                 await using var lease = await next;
                 Assert.True(waiting.TrueForAll(w => !w.IsCompleted));
-                Assert.False(await client.Database.StringSetAsync("mixed", "somebody", ttl, When.NotExists));
-                Assert.False(await DeleteIfAsync(client, "mixed", "somebody"));
+                Assert.False(await client.Database.StringSetAsync("mixed:{default}", "somebody", ttl, When.NotExists));
+                Assert.False(await DeleteIfAsync(client, "mixed:{default}", "somebody"));
                 lease.ThrowIfLost();
             }
         }
@@ -422,10 +422,10 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
         await holder.UntilQueuedAsync("stolen", 2);
         await FreezeAsync(puppet);
         await held.DisposeAsync();
-        Assert.StartsWith("*", (await client.Database.SortedSetRangeByRankAsync("{stolen}:queue", 0, 0)).Single(),
+        Assert.StartsWith("*", (await client.Database.SortedSetRangeByRankAsync("stolen:{default}:queue", 0, 0)).Single(),
             StringComparison.Ordinal);
         // Simulates another client that acquires the lease just after the hand-off has timed out.
-        await client.Database.StringSetAsync("stolen", "somebody", TimeSpan.FromSeconds(3));
+        await client.Database.StringSetAsync("stolen:{default}", "somebody", TimeSpan.FromSeconds(3));
 
         await using var lease = await waiting.WaitAsync(s_bound);
         lease.ThrowIfLost();
@@ -450,6 +450,6 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private static Task NothingIsLeftAsync(TestClient client, string resource)
         => Eventually.TrueAsync(
-            async () => !await client.Database.KeyExistsAsync(resource) && !await client.Database.KeyExistsAsync($"{{{resource}}}:queue"),
+            async () => !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease) && !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Queue),
             "the lease is released and the queue is deleted");
 }

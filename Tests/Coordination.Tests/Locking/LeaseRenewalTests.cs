@@ -15,14 +15,14 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         // The lease is renewed after a third of its TTL. The remaining time allows for delays on a busy machine.
         var ttl = TimeSpan.FromSeconds(6);
         await using var lease = await client.Leases.AcquireAsync("renewed", new LeaseOptions { Ttl = ttl });
-        var owner = await client.Database.StringGetAsync("renewed");
+        var owner = await client.Database.StringGetAsync("renewed:{default}");
         // This key is not renewed. When it has expired, twice the TTL has passed on the server.
         await client.Database.StringSetAsync("renewed:control", "", 2 * ttl);
 
         await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("renewed:control"), "twice the TTL has passed");
 
         lease.ThrowIfLost();
-        Assert.Equal(owner, await client.Database.StringGetAsync("renewed"));
+        Assert.Equal(owner, await client.Database.StringGetAsync("renewed:{default}"));
     }
 
     [Fact]
@@ -35,9 +35,9 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         for (var i = 0; i < 10; i++)
         {
             // Also shortens the expiry on the server, because only the client's clock is simulated.
-            await client.Database.KeyExpireAsync("third", TimeSpan.FromMinutes(2));
+            await client.Database.KeyExpireAsync("third:{default}", TimeSpan.FromMinutes(2));
             clock.Advance(TimeSpan.FromMinutes(1));
-            await Eventually.TrueAsync(async () => await client.Database.KeyTimeToLiveAsync("third") > TimeSpan.FromMinutes(2.5),
+            await Eventually.TrueAsync(async () => await client.Database.KeyTimeToLiveAsync("third:{default}") > TimeSpan.FromMinutes(2.5),
                 "the lease is renewed");
             await Eventually.TrueAsync(() => lease.Remaining > TimeSpan.FromMinutes(2.5), "the client has registered the renewal");
             // The clock must not advance before the next renewal is scheduled. Reading LostToken blocks until then.
@@ -81,12 +81,12 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var lease = await client.Leases.AcquireAsync("gone", new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) });
-        await client.Database.KeyDeleteAsync("gone");
+        await client.Database.KeyDeleteAsync("gone:{default}");
 
         await IsLostAsync(lease);
 
         Assert.Throws<LeaseLostException>(lease.ThrowIfLost);
-        Assert.False(await client.Database.KeyExistsAsync("gone"));
+        Assert.False(await client.Database.KeyExistsAsync("gone:{default}"));
     }
 
     [Fact]
@@ -95,15 +95,15 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         var lease = await client.Leases.AcquireAsync("taken", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
-        await client.Database.StringSetAsync("taken", "somebody", TimeSpan.FromMinutes(1));
+        await client.Database.StringSetAsync("taken:{default}", "somebody", TimeSpan.FromMinutes(1));
 
         // Advances the clock to the next renewal. The holder must be notified of the loss then, not only when the TTL expires.
         clock.Advance(TimeSpan.FromMinutes(1));
         await IsLostAsync(lease);
 
         await lease.DisposeAsync();
-        Assert.Equal("somebody", await client.Database.StringGetAsync("taken"));
-        Assert.True(await client.Database.KeyTimeToLiveAsync("taken") <= TimeSpan.FromMinutes(1));
+        Assert.Equal("somebody", await client.Database.StringGetAsync("taken:{default}"));
+        Assert.True(await client.Database.KeyTimeToLiveAsync("taken:{default}") <= TimeSpan.FromMinutes(1));
     }
 
     [Fact]
@@ -113,18 +113,18 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         var lease = await client.Leases.AcquireAsync("long", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
         // Simulates that half a day has passed.
-        Assert.True(await client.Database.KeyExpireAsync("{long}:fence", TimeSpan.FromHours(12)));
+        Assert.True(await client.Database.KeyExpireAsync("long:{default}:fence", TimeSpan.FromHours(12)));
 
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(
-            async () => await client.Database.KeyTimeToLiveAsync("{long}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+            async () => await client.Database.KeyTimeToLiveAsync("long:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
 
         await lease.DisposeAsync();
         await using var next = await client.Leases.AcquireAsync("long");
         Assert.True(next.FencingToken > lease.FencingToken);
         // The first client to acquire the lease after the waiters has removed the waiter mark from the token, which leaves only its 16
         // digits.
-        Assert.Equal(16, ((string?)await client.Database.StringGetAsync("{long}:fence"))!.Length);
+        Assert.Equal(16, ((string?)await client.Database.StringGetAsync("long:{default}:fence"))!.Length);
     }
 
     [Fact]
@@ -135,13 +135,13 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
         await using var lease = await client.Leases.AcquireAsync("behind", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
         var minted = lease.FencingToken + 5;
         // Simulates that half a day has passed, with a waiter in the queue.
-        await client.Database.StringSetAsync("{behind}:fence", $"{minted}q", TimeSpan.FromHours(12));
+        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}q", TimeSpan.FromHours(12));
 
         clock.Advance(TimeSpan.FromMinutes(1));
         await Eventually.TrueAsync(
-            async () => await client.Database.KeyTimeToLiveAsync("{behind}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+            async () => await client.Database.KeyTimeToLiveAsync("behind:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
 
-        Assert.Equal($"{minted}q", await client.Database.StringGetAsync("{behind}:fence"));
+        Assert.Equal($"{minted}q", await client.Database.StringGetAsync("behind:{default}:fence"));
     }
 
     [Fact]

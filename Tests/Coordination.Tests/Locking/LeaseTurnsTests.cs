@@ -28,7 +28,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
         await OwnerIsAsync(client, "local", next);
         Assert.Equal(0, await client.QueuedAsync("local"));
         await next.DisposeAsync();
-        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("local"), "the lease is released");
+        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("local:{default}"), "the lease is released");
     }
 
     [Fact]
@@ -36,14 +36,14 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (held, waiting) = await HeldWithWaiterAsync(client, "local-stolen");
-        await client.Database.StringSetAsync("local-stolen", "somebody", TimeSpan.FromMinutes(1));
+        await client.Database.StringSetAsync("local-stolen:{default}", "somebody", TimeSpan.FromMinutes(1));
 
         await held.DisposeAsync();
         var next = await waiting.WaitAsync(s_bound);
 
         await Eventually.TrueAsync(() => next.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
         await next.DisposeAsync();
-        Assert.Equal("somebody", await client.Database.StringGetAsync("local-stolen"));
+        Assert.Equal("somebody", await client.Database.StringGetAsync("local-stolen:{default}"));
     }
 
     [Fact]
@@ -85,7 +85,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
         Assert.Equal(Enumerable.Range(0, Callers), served.Select(s => s.Number));
         Assert.Equal(served.Select(s => s.Token).Order().Distinct(), served.Select(s => s.Token));
         await Eventually.TrueAsync(
-            async () => !await one.Database.KeyExistsAsync("turns") && await one.QueuedAsync("turns") == 0, "no keys are left");
+            async () => !await one.Database.KeyExistsAsync("turns:{default}") && await one.QueuedAsync("turns") == 0, "no keys are left");
 
         async Task ServeAsync(TestClient client, int number)
         {
@@ -126,7 +126,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
             await (await behind.WaitAsync(s_bound)).DisposeAsync();
         }
         await Eventually.TrueAsync(
-            async () => !await client.Database.KeyExistsAsync("turn-cancelled") && await client.QueuedAsync("turn-cancelled") == 0,
+            async () => !await client.Database.KeyExistsAsync("turn-cancelled:{default}") && await client.QueuedAsync("turn-cancelled") == 0,
             "no keys are left");
     }
 
@@ -149,9 +149,9 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
         LeaseOptions? waiter = null)
     {
         // Waits for the lease until the timeout, so that the client is subscribed.
-        await client.Database.StringSetAsync(resource, "somebody", TimeSpan.FromMinutes(1));
+        await client.Database.StringSetAsync(LeaseKeys.Of(resource).Lease, "somebody", TimeSpan.FromMinutes(1));
         await client.Leases.TryAcquireAsync(resource, s_long with { WaitTimeout = TimeSpan.FromMilliseconds(50) });
-        await client.Database.KeyDeleteAsync(resource);
+        await client.Database.KeyDeleteAsync(LeaseKeys.Of(resource).Lease);
         var held = await client.Leases.AcquireAsync(resource, s_long);
         var waiting = client.Leases.AcquireAsync(resource, waiter ?? s_long);
         await client.UntilQueuedAsync(resource, 1);
@@ -162,7 +162,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private static Task OwnerIsAsync(TestClient client, string resource, ILease lease)
         => Eventually.TrueAsync(
-            async () => ((string?)await client.Database.StringGetAsync(resource))?.EndsWith($":{lease.FencingToken}",
+            async () => ((string?)await client.Database.StringGetAsync(LeaseKeys.Of(resource).Lease))?.EndsWith($":{lease.FencingToken}",
             StringComparison.Ordinal) == true,
             "the server has confirmed the lease's owner");
 }

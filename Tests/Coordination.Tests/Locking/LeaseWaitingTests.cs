@@ -42,11 +42,11 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task A_release_whose_message_is_lost_is_found_when_the_TTL_is_over()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Database.StringSetAsync("silent", "somebody", TimeSpan.FromSeconds(5));
+        await client.Database.StringSetAsync("silent:{default}", "somebody", TimeSpan.FromSeconds(5));
         var waiting = client.Leases.AcquireAsync("silent", s_long);
         await client.UntilQueuedAsync("silent", 1);
 
-        await client.Database.KeyDeleteAsync("silent");
+        await client.Database.KeyDeleteAsync("silent:{default}");
 
         await using var lease = await waiting.WaitAsync(TimeSpan.FromSeconds(30));
         lease.ThrowIfLost();
@@ -82,7 +82,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         held.ThrowIfLost();
 
         // A key without an expiry is not a lease, so the wait would never end.
-        await client.Database.StringSetAsync("data", 1);
+        await client.Database.StringSetAsync("data:{default}", 1);
         thrown = await Assert.ThrowsAsync<LeaseNotAcquiredException>(() => client.Leases.AcquireAsync("data", shortly));
         Assert.Contains("never expires", thrown.Message, StringComparison.Ordinal);
     }
@@ -117,13 +117,13 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
-        await client.Database.StringSetAsync("endless", "somebody");
+        await client.Database.StringSetAsync("endless:{default}", "somebody");
         var waiting = client.Leases.AcquireAsync("endless", Timeout.InfiniteTimeSpan);
         await client.UntilQueuedAsync("endless", 1);
         clock.Advance(TimeSpan.FromDays(400));
         Assert.False(waiting.IsCompleted);
 
-        await client.Database.KeyDeleteAsync("endless");
+        await client.Database.KeyDeleteAsync("endless:{default}");
         await Eventually.TrueAsync(() =>
         {
             clock.Advance(TimeSpan.FromMinutes(1));
@@ -138,7 +138,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         // The key has no TTL, so only the timeout can end the wait.
-        await client.Database.StringSetAsync("clocked-wait", "somebody");
+        await client.Database.StringSetAsync("clocked-wait:{default}", "somebody");
         var waiting = client.Leases.TryAcquireAsync("clocked-wait", new LeaseOptions { WaitTimeout = TimeSpan.FromHours(20) });
         await client.UntilQueuedAsync("clocked-wait", 1);
         clock.Advance(TimeSpan.FromHours(19));
@@ -167,7 +167,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiting);
         await held.DisposeAsync();
 
-        Assert.False(await client.Database.KeyExistsAsync("cancelled"));
+        Assert.False(await client.Database.KeyExistsAsync("cancelled:{default}"));
         await client.UntilQueuedAsync("cancelled", 0);
     }
 
@@ -180,7 +180,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         if (held)
         {
-            await client.Database.StringSetAsync(resource, "somebody");
+            await client.Database.StringSetAsync(LeaseKeys.Of(resource).Lease, "somebody");
         }
         for (var i = 0; i < 300; i++)
         {
@@ -197,11 +197,11 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
                 // The call may either succeed or be cancelled, but must not leave a key or a queue entry behind.
             }
         }
-        await Eventually.TrueAsync(async () => held || !await client.Database.KeyExistsAsync(resource), "the key is deleted");
+        await Eventually.TrueAsync(async () => held || !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease), "the key is deleted");
         await client.UntilQueuedAsync(resource, 0);
         if (held)
         {
-            Assert.Equal("somebody", await client.Database.StringGetAsync(resource));
+            Assert.Equal("somebody", await client.Database.StringGetAsync(LeaseKeys.Of(resource).Lease));
         }
     }
 
@@ -211,6 +211,6 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(
             () => client.Leases.AcquireAsync("never", s_long, new CancellationToken(canceled: true)));
-        Assert.False(await client.Database.KeyExistsAsync("{never}:fence"));
+        Assert.False(await client.Database.KeyExistsAsync("never:{default}:fence"));
     }
 }

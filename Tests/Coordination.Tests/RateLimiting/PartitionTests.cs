@@ -36,7 +36,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     {
         foreach (var partition in s_hostile)
         {
-            var keys = new LeaseScript(null!, "concurrency", null).KeysOf(RedisRateLimiters.KeyOf("p", partition));
+            var keys = new LeaseScript(null!, "concurrency", null).KeysOf(RedisRateLimiters.KeyOf("p", partition), new());
             Assert.Single(keys.Select(k => TagOf((string)k!)).Distinct());
             Assert.Equal(4, keys.Select(k => (string)k!).Distinct().Count());
         }

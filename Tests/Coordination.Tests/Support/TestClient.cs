@@ -22,6 +22,8 @@ internal sealed class TestClient : IAsyncDisposable
         _clock = clock;
         Deployment = deployment;
         Leases = new RedisLeaseProvider(Deployment, clock, NullLogger<RedisLeaseProvider>.Instance);
+        Writer = CreateWriter();
+        Commands = CreateCommands(Writer);
         SharedLeases = new SharedLeaseProvider(Deployment, clock, NullLogger<SharedLeaseProvider>.Instance);
         Semaphores = new SemaphoreProvider(Deployment, clock, NullLogger<SemaphoreProvider>.Instance);
         Limiters = new RedisRateLimiters(Deployment, clock);
@@ -38,6 +40,10 @@ internal sealed class TestClient : IAsyncDisposable
     public RedisPrimary Shard => Deployment.Primaries[0];
 
     public RedisLeaseProvider Leases { get; }
+
+    public DurableWriter Writer { get; }
+
+    public IRedisCommands Commands { get; }
 
     public SharedLeaseProvider SharedLeases { get; }
 
@@ -62,8 +68,8 @@ internal sealed class TestClient : IAsyncDisposable
         return new TestClient(deployment, clock ?? TimeProvider.System);
     }
 
-    /// <summary>Returns the number of waiters for a lease whose name has no hash tag.</summary>
-    public Task<long> QueuedAsync(string resource) => Database.SortedSetLengthAsync(new LeaseKeys(resource).Queue);
+    /// <summary>Returns the number of waiters for an exclusive lease.</summary>
+    public Task<long> QueuedAsync(string resource) => Database.SortedSetLengthAsync(LeaseKeys.Of(resource).Queue);
 
     /// <summary>Waits until a lease has the given number of waiters.</summary>
     public Task UntilQueuedAsync(string resource, int count)
@@ -82,10 +88,17 @@ internal sealed class TestClient : IAsyncDisposable
     public DurableWriter CreateWriter(DurableWriterOptions? options = null)
         => new(Deployment, Options.Create(options ?? new() { AcknowledgeTimeout = Eventually.DefaultBound }));
 
+    public IRedisCommands CreateCommands(DurableWriter writer)
+        => new RedisCommands(Deployment, writer, new DefaultDurability(Deployment, Durability.Memory), Leases);
+
     public ConsumerGroup<T> CreateGroup<T>(
         StreamTopic<T> topic, ConsumerGroupOptions<T> options, IStreamHandler<T> handler, DurableWriter? writer = null)
         where T : class
         => new(Deployment, topic, options, handler, _clock, NullLogger<ConsumerGroup<T>>.Instance, writer);
 
-    public ValueTask DisposeAsync() => Deployment.DisposeAsync();
+    public async ValueTask DisposeAsync()
+    {
+        await Writer.DisposeAsync();
+        await Deployment.DisposeAsync();
+    }
 }

@@ -32,16 +32,6 @@ internal static class LeaseSnippets
         #endregion
     }
 
-    #region run
-    internal sealed class Stock(RedisLeaseProvider leases)
-    {
-        private static readonly RedisScript s_sell = RedisScript.Load<Stock>("sell");
-
-        public async Task<int> SellAsync(string item, int quantity, CancellationToken cancellationToken)
-            => (int)await leases.RunAsync($"lock:{item}", s_sell, [$"stock:{item}"], [quantity], cancellationToken: cancellationToken);
-    }
-    #endregion
-
     #region redlock-provider
     public sealed class NightlyReport([FromKeyedServices("locks")] ILeaseProvider leases)
     {

@@ -44,10 +44,11 @@ internal static class ContendCommand
         };
         var store = new Store(deployment, fenced: options.Lock != LockKind.LeaseWithoutFencing);
 
+        var commands = new RedisCommands(deployment, durable, new DefaultDurability(deployment), primary);
         WriteUnderLease? write = options.Lock switch
         {
             LockKind.Lease or LockKind.DurableLease => (resource, id, wait, cancellationToken)
-                => Store.WriteUnderLeaseAsync(primary, resource, id, lease with { WaitTimeout = wait }, cancellationToken),
+                => Store.WriteUnderLeaseAsync(commands, resource, id, lease with { WaitTimeout = wait }, cancellationToken),
             LockKind.LeaseIgnoredByScripts => (resource, id, _, cancellationToken)
                 => store.WriteWithoutLeaseAsync(resource, id, cancellationToken),
             _ => null,

@@ -21,9 +21,9 @@ public sealed class Store(RedisDeployment redis, bool fenced = true)
     /// <summary>Runs a script that writes while it holds a lease.</summary>
     /// <returns>The fencing token of the write.</returns>
     public static async Task<long> WriteUnderLeaseAsync(
-        RedisLeaseProvider leases, string resource, string write, LeaseOptions options, CancellationToken cancellationToken)
-        => (long)await leases.RunAsync(
-            resource, s_underLease, [DataKey(resource), LogKey(resource)], [write], options, cancellationToken);
+        IRedisCommands commands, string resource, string write, LeaseOptions options, CancellationToken cancellationToken)
+        => (long)await commands.EvaluateAsync(s_underLease, [DataKey(resource), LogKey(resource)], [write],
+            new() { Locks = [resource], LockOptions = options, Durability = options.Durability }, cancellationToken);
 
     /// <summary>Runs a script that writes without acquiring a lease.</summary>
     public async Task<long> WriteWithoutLeaseAsync(string resource, string write, CancellationToken cancellationToken)

@@ -101,7 +101,7 @@ internal sealed class LeaderService(
 /// <summary>
 /// Gives the services of a scope access to the lease under which they run. Disposing the scope does not release the lease.
 /// </summary>
-internal sealed class ScopedLease : ILease
+internal sealed class ScopedLease : ILeaseHandle
 {
     private ILease? _lease;
 
@@ -114,6 +114,8 @@ internal sealed class ScopedLease : ILease
     public bool IsHeld => Lease.IsHeld;
 
     public TimeSpan Remaining => Lease.Remaining;
+
+    Lease? ILeaseHandle.Lease => (Lease as ILeaseHandle)?.Lease;
 
     private ILease Lease
         => _lease ?? throw new InvalidOperationException("Only leader services and recurring jobs run under a lease.");

@@ -59,6 +59,26 @@ public static class LeaseProviderExtensions
         this ILeaseProvider provider, string resource, TimeSpan timeout, CancellationToken cancellationToken = default)
         => provider.AcquireAsync(resource, new LeaseOptions { WaitTimeout = timeout }, cancellationToken);
 
+    /// <summary>
+    /// Acquires several leases, either all or none. Callers that name the same leases in different orders cannot deadlock.
+    /// </summary>
+    /// <param name="provider">The provider.</param>
+    /// <param name="resources">The names of the leases. Duplicates are ignored.</param>
+    /// <param name="options">
+    /// The options; null for the defaults. <see cref="LeaseOptions.WaitTimeout"/> applies to all leases together, and is 10 s by default.
+    /// </param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <inheritdoc cref="ILeaseProvider.TryAcquireAsync" path="/exception"/>
+    /// <exception cref="LeaseNotAcquiredException">One of the leases did not become free in time.</exception>
+    public static Task<LeaseSet> AcquireAsync(
+        this ILeaseProvider provider, IEnumerable<string> resources, LeaseOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(provider);
+        ArgumentNullException.ThrowIfNull(resources);
+        return LeaseSet.AcquireAsync(provider, resources, options ?? LeaseOptions.Default, cancellationToken);
+    }
+
     /// <summary>Tries to acquire a lease. Returns null if the lease is still held after <paramref name="timeout"/>.</summary>
     /// <param name="provider">The provider.</param>
     /// <param name="timeout">The maximum time to wait if the lease is held; see <see cref="LeaseOptions.WaitTimeout"/>.</param>

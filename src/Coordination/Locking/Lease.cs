@@ -276,11 +276,18 @@ internal abstract class Lease : IAsyncDisposable
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 }
 
+/// <summary>An <see cref="ILease"/> that may stand for one of the library's own leases.</summary>
+internal interface ILeaseHandle : ILease
+{
+    /// <summary>Gets the lease; null if the application has implemented it.</summary>
+    Lease? Lease { get; }
+}
+
 /// <summary>
 /// The handle that a caller receives for a lease. Nothing else references the handle, so its finalizer runs if the caller forgets to
 /// dispose it.
 /// </summary>
-internal sealed class LeaseHandle(Lease lease) : ILease
+internal sealed class LeaseHandle(Lease lease) : ILeaseHandle
 {
     ~LeaseHandle() => lease.Abandon();
 
@@ -296,7 +303,7 @@ internal sealed class LeaseHandle(Lease lease) : ILease
 
     public TimeSpan Remaining => lease.Remaining;
 
-    internal Lease Lease => lease;
+    public Lease Lease => lease;
 
     public LeaseLostException ReportFenceRejection() => lease.ReportFenceRejection();
 

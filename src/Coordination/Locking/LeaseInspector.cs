@@ -33,7 +33,7 @@ public sealed class LeaseInspector
     public async Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
     {
         LeaseKeys.Validate(resource);
-        var keys = new LeaseKeys(resource);
+        var keys = LeaseKeys.Of(resource);
         var reply = await _deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
             .ConfigureAwait(false);
         var (value, left) = ((string)reply[0]!, (long)reply[1]);

@@ -16,14 +16,13 @@ internal readonly struct LeaseKeys
     private readonly string _stem;
     private readonly string _end;
 
+    /// <param name="resource">The key of the lease.</param>
     public LeaseKeys(string resource)
     {
         _resource = resource;
-        // A name without a hash tag becomes the hash tag of the other keys. All keys are then in the same slot, unless the name contains a
-        // closing brace.
-        var tagged = TagStart(resource) >= 0;
-        _stem = tagged ? resource : string.Concat("{", resource, "}");
-        // "a" and "{a}" are both valid names. The trailing colon keeps their other keys distinct.
+        var tagged = HashTag.IndexIn(resource) >= 0;
+        _stem = tagged ? resource : resource.Contains('}', StringComparison.Ordinal) ? HashTag.Of(resource) + resource : $"{{{resource}}}";
+        // "a" and "{a}" are both valid keys. The trailing colon keeps their other keys distinct.
         _end = tagged && resource[0] == '{' && resource[^1] == '}' ? ":" : "";
     }
 
@@ -39,11 +38,15 @@ internal readonly struct LeaseKeys
     /// <summary>Gets the key of the queue, a sorted set of waiters ordered by fencing token.</summary>
     public RedisKey Queue => Companion("queue");
 
+    /// <summary>Returns the keys of an exclusive lease.</summary>
+    public static LeaseKeys Of(string resource, LeaseOptions? options = null)
+        => new(options is { UseNameAsKey: true } ? resource : HashTag.OrDefault(resource));
+
     /// <summary>Returns an additional key for the lease, in the same slot.</summary>
     public RedisKey Companion(string suffix) => string.Concat(_stem, ":", suffix, _end);
 
     /// <summary>Returns true if a key may store the last fencing token of a lease.</summary>
-    public static bool IsFence(string key) => TagStart(key) >= 0 && (key.EndsWith(":fence", StringComparison.Ordinal)
+    public static bool IsFence(string key) => HashTag.IndexIn(key) >= 0 && (key.EndsWith(":fence", StringComparison.Ordinal)
         || key.EndsWith("}:fence:", StringComparison.Ordinal));
 
     /// <exception cref="ArgumentException">The name is empty, too long or reserved.</exception>
@@ -71,7 +74,7 @@ internal readonly struct LeaseKeys
         }
         // The other keys of a lease always have a hash tag. If the lease name has the form "{a}", they also end with a colon.
         var name = resource.AsSpan(0, resource.Length - (resource[^1] == ':' ? 1 : 0));
-        if (TagStart(resource) >= 0)
+        if (HashTag.IndexIn(resource) >= 0)
         {
             foreach (var end in s_reserved)
             {
@@ -88,17 +91,10 @@ internal readonly struct LeaseKeys
     /// <summary>Returns the part of a name before its hash tag, such as <c>inventory_lock</c>; null if there is none.</summary>
     public static string? Family(string resource)
     {
-        var family = resource.AsSpan(0, Math.Max(0, TagStart(resource))).TrimEnd(':');
+        var family = resource.AsSpan(0, Math.Max(0, HashTag.IndexIn(resource))).TrimEnd(':');
         return family.IsEmpty ? null : family.ToString();
     }
-
-    /// <summary>Returns the start of the hash tag as defined by Redis Cluster, or -1 if there is none.</summary>
-    private static int TagStart(string resource)
-    {
-        var open = resource.IndexOf('{', StringComparison.Ordinal);
-        return open >= 0 && resource.IndexOf('}', open) > open + 1 ? open : -1;
     }
-}
 
 /// <summary>Creates valid lease names.</summary>
 public static class LeaseName

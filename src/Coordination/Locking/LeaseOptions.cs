@@ -15,15 +15,15 @@ public sealed record LeaseOptions
     private static readonly TimeSpan s_endless = TimeSpan.FromDays(100_000);
 
     /// <summary>
-    /// Gets the time after which the lease expires if it is not renewed. If the holder crashes, other clients have to wait until then. The
+    /// Gets or sets the time after which the lease expires if it is not renewed. If the holder crashes, other clients have to wait until then. The
     /// default is 10 s, and the allowed range is 100 ms to <see cref="MaxTtl"/>.
     /// </summary>
-    public TimeSpan Ttl { get; init; } = TimeSpan.FromSeconds(10);
+    public TimeSpan Ttl { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets a value indicating whether the library renews the lease in the background until you dispose it. The default is true.
+    /// Gets or sets a value indicating whether the library renews the lease in the background until you dispose it. The default is true.
     /// </summary>
-    public bool AutoRenew { get; init; } = true;
+    public bool AutoRenew { get; set; } = true;
 
     /// <summary>
     /// Gets the interval between renewals. It must be at most half of <see cref="Ttl"/>, because a lease with less time left is not handed
@@ -32,7 +32,7 @@ public sealed record LeaseOptions
     internal TimeSpan RenewalInterval => Ttl / 3;
 
     /// <summary>
-    /// Gets the maximum time to wait if the lease is held, up to one day. Use zero to try only once, or
+    /// Gets or sets the maximum time to wait if the lease is held, up to one day. Use zero to try only once, or
     /// <see cref="Timeout.InfiniteTimeSpan"/> to wait indefinitely. With null, the default, <c>TryAcquireAsync</c> tries once and
     /// <c>AcquireAsync</c> waits for up to 10 s.
     /// </summary>
@@ -41,7 +41,7 @@ public sealed record LeaseOptions
     /// <see cref="RedisUnavailableException"/>. If Redis grants the lease after that, the library releases it. If you set
     /// <see cref="Durability"/>, the call also waits for the replicas, which takes additional time.
     /// </remarks>
-    public TimeSpan? WaitTimeout { get; init; }
+    public TimeSpan? WaitTimeout { get; set; }
 
     /// <summary>
     /// Gets <see cref="WaitTimeout"/> as a value that can be compared and added: zero if it is null, and a very long time if it is
@@ -51,36 +51,44 @@ public sealed record LeaseOptions
         => WaitTimeout is not { } timeout ? TimeSpan.Zero : timeout == Timeout.InfiniteTimeSpan ? s_endless : timeout;
 
     /// <summary>
-    /// Gets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next waiter
+    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next waiter
     /// gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. The default is 1 s, and
     /// the allowed range is 10 ms to 1 minute.
     /// </summary>
-    public TimeSpan HandoffTimeout { get; init; } = TimeSpan.FromSeconds(1);
+    public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Gets a value specifying whether acquiring a lease also waits until replicas have received it. The default is
+    /// Gets or sets a value specifying whether acquiring a lease also waits until replicas have received it. The default is
     /// <see cref="Durability.Memory"/>, which does not wait.
     /// </summary>
     /// <remarks>
     /// With <see cref="Durability.Replica"/>, the lease survives a failover to a replica that has received it. Acquiring the lease then
-    /// takes an extra round trip to the replicas, but renewing it does not. For <c>RedisLeaseProvider.RunAsync</c>, this option specifies
-    /// the durability of the script's write.
+    /// takes an extra round trip to the replicas, but renewing it does not.
     /// </remarks>
-    public Durability Durability { get; init; } = Durability.Memory;
+    public Durability Durability { get; set; } = Durability.Memory;
 
     /// <summary>
-    /// Gets a value indicating whether the holder writes only to this Redis deployment, and only with scripts that check the fencing token.
-    /// The default is false.
+    /// Gets or sets a value indicating whether the holder writes only to this Redis deployment, and only with
+    /// transactions or scripts that check the lease. The default is false.
     /// </summary>
     /// <remarks>
     /// This option matters only if you have a standby region. If it is true, other clients can acquire an exclusive lease as soon as the
     /// standby region becomes active, because the former holder can no longer write. If it is false, they must wait until the lease
     /// expires.
     /// </remarks>
-    public bool OnlyFencedWrites { get; init; }
+    public bool OnlyFencedWrites { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether the Redis key of an exclusive lease is exactly its name. The default is false, so a name
+    /// without a hash tag gets the suffix <c>:{default}</c>, which puts the lease into the default partition.
+    /// </summary>
+    /// <remarks>
+    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same value.
+    /// </remarks>
+    public bool UseNameAsKey { get; set; }
 
     /// <summary>Gets the number of permits to take from a concurrency limit.</summary>
-    internal int Weight { get; init; } = 1;
+    internal int Weight { get; set; } = 1;
 
     internal void Validate()
     {

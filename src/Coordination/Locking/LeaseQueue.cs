@@ -4,7 +4,6 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -33,8 +32,6 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to reply.
     private static readonly TimeSpan s_replyTimeout = RedisPrimary.RetryTimeout;
-
-    private static readonly LeaseOptions s_oneScript = LeaseOptions.DefaultOfAcquire with { OnlyFencedWrites = true };
 
     private readonly RedisDeployment _deployment;
     private readonly LeaseScript _script;
@@ -66,7 +63,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     public Task<ILease?> TryAcquireAsync(
         string resource, LeaseOptions? options, StrongBox<string?>? obstacle, CancellationToken cancellationToken)
     {
-        options ??= LeaseOptions.Default;
+        // Copies the options, because the lease reads them for as long as it is held.
+        options = options is null ? LeaseOptions.Default : options with { };
         options.Validate();
         LeaseKeys.Validate(resource);
         ThrowIfNoWriter(options.Durability);
@@ -74,71 +72,6 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         return LeaseTelemetry.IsEnabled
             ? _telemetry.AcquireAsync(resource, _clock, activity => AcquireAsync(resource, options, obstacle, activity, cancellationToken))
             : AcquireAsync(resource, options, obstacle, null, cancellationToken);
-    }
-
-    /// <inheritdoc cref="RedisLeaseProvider.RunAsync(IReadOnlyList{string}, RedisScript, RedisKey[], RedisValue[], LeaseOptions?, CancellationToken)"/>
-    public async Task<RedisResult> RunAsync(
-        IReadOnlyList<string> resources, RedisScript script, RedisKey[] keys, RedisValue[] arguments, LeaseOptions? options,
-        CancellationToken cancellationToken)
-    {
-        ArgumentNullException.ThrowIfNull(script);
-        ArgumentNullException.ThrowIfNull(keys);
-        ArgumentNullException.ThrowIfNull(arguments);
-        foreach (var resource in resources)
-        {
-            LeaseKeys.Validate(resource);
-            if (Array.IndexOf(keys, resource) >= 0)
-            {
-                throw new ArgumentException($"The keys contain '{resource}', but the lease needs this key for itself. Choose another name for "
-                    + $"the lease, such as 'lock:{resource}'.", nameof(keys));
-            }
-        }
-        if (resources.Count == 0 || (resources.Count > 1 && resources.Distinct().Count() < resources.Count))
-        {
-            throw new ArgumentException("The list must contain at least one name and no duplicates.", nameof(resources));
-        }
-        var durability = options?.Durability ?? Durability.Memory;
-        ThrowIfNoWriter(durability);
-        // Replicas receive writes in order. Once they have acknowledged the script's write, they also have the leases.
-        options = options is null ? s_oneScript : options with { Durability = Durability.Memory, OnlyFencedWrites = true };
-        options = options.WaitTimeout is null ? options with { WaitTimeout = LeaseOptions.DefaultOfAcquire.WaitTimeout } : options;
-        options.Validate();
-        ThrowIfDisposed();
-
-        var start = _clock.GetTimestamp();
-        var leases = new LeaseHandle?[resources.Count];
-        var mustAcquire = false;
-        while (true)
-        {
-            try
-            {
-                if (mustAcquire)
-                {
-                    await AcquireAllAsync(resources, leases, options, start, cancellationToken).ConfigureAwait(false);
-                }
-                var (allKeys, allArguments) = AddLeases(keys, arguments, resources, leases);
-                return durability == Durability.Memory
-                    ? await _deployment.PrimaryOf(allKeys).EvaluateAsync(script.Leased, allKeys, allArguments, cancellationToken)
-                        .ConfigureAwait(false)
-                    : await _durable!.EvaluateAsync(script.Leased, allKeys, allArguments, durability, cancellationToken)
-                        .ConfigureAwait(false);
-            }
-            catch (RedisServerException e) when (e.HasCode("ASPIREREDIS_LEASED"))
-            {
-                // Another client holds one of the leases, or this call has just lost one. The script did not run.
-                mustAcquire = true;
-            }
-            finally
-            {
-                foreach (var lease in leases)
-                {
-                    if (lease is not null)
-                    {
-                        await lease.DisposeAsync().ConfigureAwait(false);
-                    }
-                }
-            }
-        }
     }
 
     /// <summary>
@@ -170,41 +103,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     private void ThrowIfDisposed() => ObjectDisposedException.ThrowIf(_disposed, typeof(ILeaseProvider));
 
-    /// <summary>Appends the keys and arguments that <c>lease-first.lua</c> needs.</summary>
-    private static (RedisKey[] Keys, RedisValue[] Arguments) AddLeases(
-        RedisKey[] keys, RedisValue[] arguments, IReadOnlyList<string> resources, LeaseHandle?[] leases)
-    {
-        var allKeys = new RedisKey[keys.Length + (2 * leases.Length)];
-        keys.CopyTo(allKeys, 0);
-        for (var i = 0; i < leases.Length; i++)
-        {
-            var leaseKeys = new LeaseKeys(resources[i]);
-            allKeys[keys.Length + (2 * i)] = leaseKeys.Lease;
-            allKeys[keys.Length + (2 * i) + 1] = leases[i] is null ? leaseKeys.Queue : leaseKeys.Lease;
-        }
-        return (allKeys, leases[0] is null ? [.. arguments, leases.Length]
-            : [.. arguments, .. leases.Select(l => LeaseScript.HolderOf(((QueuedLease)l!.Lease).Waiter)), leases.Length]);
-    }
-
-    /// <summary>Acquires several leases, always in alphabetical order. Otherwise, two callers could deadlock.</summary>
-    private async Task AcquireAllAsync(
-        IReadOnlyList<string> resources, LeaseHandle?[] leases, LeaseOptions options, long start, CancellationToken cancellationToken)
-    {
-        foreach (var (i, resource) in resources.Index().OrderBy(r => r.Item, StringComparer.Ordinal))
-        {
-            var left = options.WaitTimeout == Timeout.InfiniteTimeSpan ? Timeout.InfiniteTimeSpan
-                : TimerTime(options.Wait - _clock.GetElapsedTime(start));
-            var obstacle = new StrongBox<string?>();
-            leases[i] = (LeaseHandle?)await TryAcquireAsync(resource, options with { WaitTimeout = left }, obstacle, cancellationToken)
-                .ConfigureAwait(false) ?? throw new LeaseNotAcquiredException(resource, options.Wait, obstacle.Value);
-        }
-    }
-
     private async Task<ILease?> AcquireAsync(
         string resource, LeaseOptions options, StrongBox<string?>? obstacle, Activity? activity, CancellationToken cancellationToken)
     {
         var start = _clock.GetTimestamp();
-        var keys = _script.KeysOf(resource);
+        var keys = _script.KeysOf(resource, options);
         var primary = _deployment.PrimaryOf(keys[0]);
         var connection = Connect(primary);
         var channel = ChannelAt(Math.Max(0, primary.Index));
@@ -433,7 +336,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         if (Find(owner) is not { } waiter)
         {
             // The call was cancelled. Release the lease, so that the next waiter gets it immediately.
-            var cancelled = new LeaseWaiter(resource, _script.KeysOf(resource), owner, LeaseOptions.Default);
+            var byKey = new LeaseOptions { UseNameAsKey = true };
+            var cancelled = new LeaseWaiter(resource, _script.KeysOf(resource, byKey), owner, byKey);
             _ = Background.Start(() => ReleaseAsync(cancelled));
         }
         else if (waiter.TryHandOff(fencingToken, Create))
@@ -466,7 +370,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     /// </remarks>
     private bool TryHandOffLocally(LeaseWaiter waiter, QueuedLease lease)
     {
-        if (waiter is not { IsConfirmed: true, Successor: { } successor })
+        // Redis would still accept an unanswered write of the old owner, although the new owner has already begun its work.
+        if (waiter is not { IsConfirmed: true, Successor: { } successor } || lease.HasUnansweredWrites)
         {
             return false;
         }
@@ -686,12 +591,40 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     internal sealed class QueuedLease(LeaseQueue queue, LeaseWaiter waiter, long fencingToken, long validUntil)
         : Lease(waiter.Resource, waiter.Owner, fencingToken, validUntil, waiter.Options, queue._clock, queue._telemetry)
     {
+        private int _unansweredWrites;
+
         internal LeaseWaiter Waiter => waiter;
+
+        public string Key => waiter.Keys[0]!;
+
+        public bool HasUnansweredWrites => Interlocked.CompareExchange(ref _unansweredWrites, 0, 0) > 0;
+
+        /// <summary>
+        /// Returns the lease behind a handle if a script on <paramref name="deployment"/> can check it with <c>is-holder.lua</c>;
+        /// otherwise, null.
+        /// </summary>
+        public static QueuedLease? Of(ILease handle, RedisDeployment deployment)
+            => handle is ILeaseHandle { Lease: QueuedLease lease } && lease.IsExclusiveOn(deployment) ? lease : null;
+
+        /// <summary>
+        /// Registers a write under this lease. Call <see cref="EndWrite"/> only when the write can no longer reach Redis.
+        /// </summary>
+        /// <returns>The holder, in the format of <c>is-holder.lua</c>; null if the lease was lost or released.</returns>
+        public string? TryBeginWrite()
+        {
+            // Count first. Otherwise, another thread could hand off the lease between the check and the count.
+            Interlocked.Increment(ref _unansweredWrites);
+            return IsHeld ? LeaseScript.HolderOf(waiter) : null;
+        }
+
+        public void EndWrite() => Interlocked.Decrement(ref _unansweredWrites);
 
         protected override async Task<bool> RenewAsync() => queue.OnRenewed(waiter, await queue._script.RunAsync("renew", waiter)
             .ConfigureAwait(false));
 
         protected override Task ReleaseAsync()
             => queue.TryHandOffLocally(waiter, this) ? Task.CompletedTask : queue.ReleaseAsync(waiter);
+
+        private bool IsExclusiveOn(RedisDeployment deployment) => queue._script.IsExclusive && queue._deployment == deployment;
     }
 }

@@ -47,10 +47,13 @@ internal sealed class LeaseScript
     /// <summary>Gets the script, for callers that send it themselves.</summary>
     public RedisScript Script { get; }
 
+    /// <summary>Gets a value indicating whether the script is <c>lease.lua</c>.</summary>
+    public bool IsExclusive => _kind is null;
+
     /// <summary>Returns the keys of a lease in the order that the script expects.</summary>
-    public RedisKey[] KeysOf(string resource)
+    public RedisKey[] KeysOf(string resource, LeaseOptions options)
     {
-        var keys = new LeaseKeys(resource);
+        var keys = _kind is null ? LeaseKeys.Of(resource, options) : new LeaseKeys(resource);
         return _kind is null
             ? [keys.Lease, keys.Queue, keys.Fence]
             : [

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// waiter tries again when the previous lease expires. If a process dies, its waiters delay the others only once, by
 /// <see cref="LeaseOptions.HandoffTimeout"/>.
 /// <para>
-/// Clients that do not use this library can acquire the same leases, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do
+/// Other clients can acquire the same key, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do
 /// not join the queue, so they may overtake waiters. They also send no message when they release a lease. Waiters then try again when that
 /// lease's TTL or their own TTL has passed. See https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/.
 /// </para>
@@ -39,7 +39,8 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     internal LeaseQueue Queue => _queue;
 
     /// <param name="resource">
-    /// The name of the lease, 1 to 1024 bytes long. It is also the lease's key in Redis, so no other data can have this key.
+    /// The name of the lease, 1 to 1024 bytes long. A name with a hash tag is also the key in Redis; see
+    /// <see cref="LeaseOptions.UseNameAsKey"/>.
     /// </param>
     /// <inheritdoc/>
     /// <exception cref="RedisUnavailableException">No primary is available.</exception>
@@ -53,74 +54,6 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     /// <exception cref="LeaseLostException">The lease was lost before the replicas acknowledged it.</exception>
     public Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
         => _queue.TryAcquireAsync(resource, options, cancellationToken);
-
-    /// <summary>
-    /// Runs a script while no other client holds the lease, and returns the script's result. If the lease is free, this takes a single
-    /// round trip. Otherwise, the call waits for its turn, for up to <see cref="LeaseOptions.WaitTimeout"/>.
-    /// </summary>
-    /// <remarks>
-    /// Use this method if the work under the lock is a single script, and <c>AcquireAsync</c> if it has several steps. Both use the same
-    /// lease and the same queue. The server checks the lease and runs the script in one atomic step, so the script cannot run after another
-    /// client has acquired the lease. If the call loses the lease before the script runs, it waits again.
-    /// <para>
-    /// If holders of the lease also write to the same data, the script should call <c>fencing_accepts(key, fencing_token())</c> after the
-    /// line <c>--@include fencing</c>. Late writes from former holders are then rejected.
-    /// </para>
-    /// </remarks>
-    /// <param name="resource">The name of the lease, 1 to 1024 bytes long. It is also the lease's key in Redis.</param>
-    /// <param name="script">
-    /// The script. If its reply is lost, the library retries the script only if it is <see cref="RedisScript.Repeatable"/>.
-    /// </param>
-    /// <param name="keys">
-    /// The keys of the script. The name of the lease cannot be one of them. In a Redis Cluster, they must have the same hash tag as the
-    /// name
-    /// of the lease.
-    /// </param>
-    /// <param name="arguments">The arguments of the script.</param>
-    /// <param name="options">
-    /// The options; null for the defaults. <see cref="LeaseOptions.Durability"/> applies to the script's write, and can have any value.
-    /// </param>
-    /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. If the call is cancelled while it waits for the lease, the script does not run. If
-    /// the script has already been sent, it may still run.
-    /// </param>
-    /// <exception cref="LeaseNotAcquiredException">The lease did not become free in time. The script did not run.</exception>
-    /// <exception cref="OperationCanceledException"><paramref name="cancellationToken"/> was cancelled.</exception>
-    /// <exception cref="RedisUnavailableException">No primary was available in time. The script did not run.</exception>
-    /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The script may have run.</exception>
-    /// <exception cref="RedisServerException">The script raised an error, or the server rejected the script.</exception>
-    /// <exception cref="RegionNotActiveException">
-    /// This region is a standby, which does not accept writes. The script did not run.
-    /// </exception>
-    /// <exception cref="NotDurableException">The script ran, but too few replicas acknowledged its write in time.</exception>
-    /// <exception cref="DurabilityNotSupportedException">
-    /// The servers do not support the requested <see cref="LeaseOptions.Durability"/>. The script did not run.
-    /// </exception>
-    /// <exception cref="ArgumentException">
-    /// The name or an option is invalid, or the keys are in different slots of a Redis Cluster. The script did not run.
-    /// </exception>
-    /// <exception cref="ObjectDisposedException">The provider has been disposed.</exception>
-    public Task<RedisResult> RunAsync(
-        string resource, RedisScript script, RedisKey[] keys, RedisValue[] arguments, LeaseOptions? options = null,
-        CancellationToken cancellationToken = default)
-        => _queue.RunAsync([resource], script, keys, arguments, options, cancellationToken);
-
-    /// <summary>
-    /// Runs a script while no other client holds any of the given leases, and returns the script's result. If all leases are free, this
-    /// takes a single round trip. Otherwise, the call waits for its turn for each lease.
-    /// </summary>
-    /// <param name="resources">
-    /// The names of the leases. In a Redis Cluster, they must have the same hash tag. In the script, <c>fencing_token(2)</c> returns a
-    /// fencing token for the second lease.
-    /// </param>
-    /// <inheritdoc cref="RunAsync(string, RedisScript, RedisKey[], RedisValue[], LeaseOptions?, CancellationToken)"/>
-    public Task<RedisResult> RunAsync(
-        IReadOnlyList<string> resources, RedisScript script, RedisKey[] keys, RedisValue[] arguments, LeaseOptions? options = null,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(resources);
-        return _queue.RunAsync(resources, script, keys, arguments, options, cancellationToken);
-    }
 
     /// <summary>
     /// Ends all waits with an <see cref="ObjectDisposedException"/>. Holders keep their leases and must still release them. Until then, the

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using System.Text;
+using System.Text.RegularExpressions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -14,13 +15,10 @@ namespace AspireRedis.Coordination;
 /// </para>
 /// Immutable and safe for concurrent use.
 /// </remarks>
-public sealed class RedisScript
+public sealed partial class RedisScript
 {
-    private const string IncludeDirective = "--@include ";
-
     private readonly byte[] _hash;
     private RedisScript? _fenced;
-    private RedisScript? _leased;
     private ConcurrentDictionary<string, RedisScript>? _guarded;
 
     private RedisScript(string name, string text, bool repeatable)
@@ -28,6 +26,8 @@ public sealed class RedisScript
         Name = name;
         Repeatable = repeatable;
         Text = text;
+        IsReadOnly = text.StartsWith("#!", StringComparison.Ordinal)
+            && text.Split('\n', 2)[0].Contains("no-writes", StringComparison.Ordinal);
 #pragma warning disable CA5350 // Redis identifies scripts by their SHA-1 hash. This is not a security feature.
         _hash = SHA1.HashData(Encoding.UTF8.GetBytes(text));
 #pragma warning restore CA5350
@@ -41,8 +41,8 @@ public sealed class RedisScript
     public string Text { get; }
 
     /// <summary>
-    /// Gets a value indicating whether the script can safely run twice with the same arguments. The second run must change nothing, and
-    /// return an equally valid result. If a reply is lost, the library retries only repeatable scripts.
+    /// Gets a value indicating whether two runs with the same arguments have the same effect as one, and return equally valid results. If a
+    /// reply is lost, the library retries only repeatable scripts.
     /// </summary>
     public bool Repeatable { get; }
 
@@ -50,14 +50,10 @@ public sealed class RedisScript
     /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last key, and a fencing
     /// token as the last argument. If the fence has recorded a higher token, the server returns the error <c>ASPIREREDIS_FENCED</c>.
     /// </summary>
-    internal RedisScript Fenced => _fenced ??= Behind("fence-first");
+    internal RedisScript Fenced => _fenced ??= new(Name, Prepend(Include("fence-first"), Text), Repeatable);
 
-    /// <summary>
-    /// Gets the same script with the check from <c>lease-first.lua</c>, which describes the additional keys and arguments. If another
-    /// client holds a lease or is waiting for it, the server returns the error <c>ASPIREREDIS_LEASED</c>.
-    /// </summary>
-    internal RedisScript Leased => _leased
-        ??= (Text.Contains("fencing_token", StringComparison.Ordinal) ? Behind("lease-token") : this).Behind("lease-first");
+    /// <summary>Gets a value indicating whether the script declares that it does not write.</summary>
+    internal bool IsReadOnly { get; }
 
     /// <summary>Gets a value indicating whether the script may run in a standby region, because it only reads data.</summary>
     internal bool IsForAnyRegion { get; private init; }
@@ -106,7 +102,8 @@ public sealed class RedisScript
         return new RedisScript(name, Expand(text), repeatable);
     }
 
-    private RedisScript Behind(string name) => new(Name, Prepend(Include(name), Text), Repeatable);
+    /// <summary>Returns the script with code before and after it.</summary>
+    internal RedisScript Wrap(string before, string after) => new(Name, $"{Prepend(before, Text)}\n{after}", Repeatable);
 
     /// <summary>Returns a copy of the script that may run in a standby region. The script must only read data.</summary>
     internal RedisScript ForAnyRegion() => new(Name, Text, Repeatable) { IsForAnyRegion = true };
@@ -119,12 +116,12 @@ public sealed class RedisScript
             .GetOrAdd(guard.Region, static (_, a) => new RedisScript(a.Script.Name, a.Guard.AddCheck(a.Script.Text), a.Script.Repeatable),
                 (Script: this, Guard: guard));
 
-    /// <summary>Inserts text at the beginning of a script.</summary>
+    /// <summary>Inserts code at the beginning of a script, without changing its line numbers.</summary>
     internal static string Prepend(string text, string script)
         // Redis accepts a line that starts with #! only as the first line.
         => script.StartsWith("#!", StringComparison.Ordinal) && script.IndexOf('\n', StringComparison.Ordinal) is var end and > 0
-            ? script[..(end + 1)] + text + script[(end + 1)..]
-            : text + script;
+            ? $"{script[..(end + 1)]}{OneLine(text)} do end {script[(end + 1)..]}"
+            : $"{OneLine(text)} do end {script}";
 
     /// <summary>Sends the hash of the script (<c>EVALSHA</c>). Fails if the script is not in the server's script cache.</summary>
     internal Task<RedisResult> SendHashAsync(
@@ -143,21 +140,10 @@ public sealed class RedisScript
     /// <summary>Returns true if a script failed because it is not in the server's script cache.</summary>
     internal static bool IsUnknown(Exception exception) => exception is RedisServerException { Kind: RedisErrorKind.NoScript };
 
-    private static string Expand(string text)
-    {
-        if (!text.Contains(IncludeDirective, StringComparison.Ordinal))
-        {
-            return text;
-        }
-        var expanded = new StringBuilder();
-        foreach (var line in text.Split('\n'))
-        {
-            expanded.Append(line.StartsWith(IncludeDirective, StringComparison.Ordinal)
-                ? Include(line[IncludeDirective.Length..].Trim())
-                : line).Append('\n');
-        }
-        return expanded.ToString();
-    }
+    private static string Expand(string text) => IncludeLine().Replace(text, line => OneLine(Include(line.Groups["name"].Value)));
+
+    /// <summary>Joins the lines of the library's own code, so that errors name the lines of the application's script.</summary>
+    private static string OneLine(string code) => CommentOrLineBreak().Replace(code, " ").Trim();
 
     private static string Include(string name) => Expand(Read(typeof(RedisScript), name));
 
@@ -176,4 +162,10 @@ public sealed class RedisScript
         using var reader = new StreamReader(owner.Assembly.GetManifestResourceStream(resource)!);
         return reader.ReadToEnd();
     }
+
+    [GeneratedRegex(@"^[ \t]*--@include[ \t]+(?<name>\S+)", RegexOptions.Multiline)]
+    private static partial Regex IncludeLine();
+
+    [GeneratedRegex(@"(\s*(--.*|\n))+\s*")]
+    private static partial Regex CommentOrLineBreak();
 }

@@ -1,0 +1,124 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Failover;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs an application's scripts between <c>before-script.lua</c> and <c>after-script.lua</c>.</summary>
+internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults, ILeaseProvider locks)
+    : IRedisCommands
+{
+    private const string Leased = "ASPIREREDIS_LEASED";
+    private const string OwnError = "ASPIREREDIS_SCRIPT";
+
+    private static readonly ScriptOptions s_defaults = new();
+    private static readonly string s_before = RedisScript.Load<RedisCommands>("before-script").Text;
+    private static readonly string s_after = RedisScript.Load<RedisCommands>("after-script").Text;
+    private static readonly ConditionalWeakTable<RedisScript, RedisScript> s_wrapped = [];
+
+    public async Task<RedisResult> EvaluateAsync(
+        RedisScript script, RedisKey[] keys, RedisValue[] arguments, ScriptOptions? options = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(script);
+        ArgumentNullException.ThrowIfNull(keys);
+        ArgumentNullException.ThrowIfNull(arguments);
+        options ??= s_defaults;
+        RedisKey[] leaseKeys = [.. LeaseKeysOf(options).SelectMany(lease => new[] { lease.Lease, lease.Queue })];
+        if (keys.Length + leaseKeys.Length == 0 || Array.Exists(keys, key => Array.IndexOf(leaseKeys, key) >= 0))
+        {
+            throw new ArgumentException("A script needs at least one key or lock, and the key of a lock cannot hold data.", nameof(keys));
+        }
+        var first = keys.Length > 0 ? keys[0] : leaseKeys[0];
+        // The server would reject the write that WAIT needs.
+        var durability = script.IsReadOnly ? Durability.Memory
+            : options.Durability ?? await defaults.ForAsync(first, cancellationToken).ConfigureAwait(false);
+        RedisKey[] allKeys = [.. keys, .. leaseKeys, durability == Durability.Memory ? first : $"commit:{HashTag.Of(first!)}"];
+
+        var (mustQueue, mayHaveRun) = (false, false);
+        while (true)
+        {
+            LeaseSet? held = null;
+            try
+            {
+                held = mustQueue ? await locks.AcquireAsync(options.Locks, LockOptionsOf(options), cancellationToken).ConfigureAwait(false)
+                    : null;
+                return await SendAsync(script, allKeys, arguments, [.. options.Locks.Select(name => held?[name]), .. options.Leases],
+                    durability, cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (RefusedLeaseOf(e) is { } index)
+            {
+                (mustQueue, mayHaveRun) = (true, mayHaveRun || e is RedisOutcomeUnknownException);
+                if (index >= options.Locks.Count)
+                {
+                    var lost = options.Leases[index - options.Locks.Count].ReportFenceRejection();
+                    throw mayHaveRun ? new RedisOutcomeUnknownException(lost) : lost;
+                }
+            }
+            catch (Exception e) when (mayHaveRun && (RedisFailure.ImpliesNotApplied(e) || e is LeaseNotAcquiredException))
+            {
+                throw new RedisOutcomeUnknownException(e);
+            }
+            catch (RedisServerException e) when (e.HasCode(OwnError))
+            {
+                throw new RedisServerException(RedisErrorKind.Unknown, CommandFlags.None, e.Message[OwnError.Length..].TrimStart());
+            }
+            finally
+            {
+                if (held is not null)
+                {
+                    await held.DisposeAsync().ConfigureAwait(false);
+                }
+            }
+        }
+    }
+
+    public Task<T> RunAsync<T>(
+        RedisKey key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
+        => deployment.RunAsync(key, command, repeatable, cancellationToken);
+
+    // Replicas receive writes in order. Once they have acknowledged the script's write, they also have the leases.
+    private static LeaseOptions LockOptionsOf(ScriptOptions options)
+        => (options.LockOptions ?? LeaseOptions.Default) with { Durability = Durability.Memory, OnlyFencedWrites = true };
+
+    /// <summary>Returns the zero-based index of the lease that kept a script from running; null for any other failure.</summary>
+    private static int? RefusedLeaseOf(Exception failure)
+        => (failure is RedisOutcomeUnknownException ? failure.InnerException : failure) is { } refusal && refusal.HasCode(Leased)
+            ? int.Parse(refusal.Message.Split(' ')[1], CultureInfo.InvariantCulture) - 1 : null;
+
+    private IEnumerable<LeaseKeys> LeaseKeysOf(ScriptOptions options)
+    {
+        foreach (var name in options.Locks)
+        {
+            LeaseKeys.Validate(name);
+            yield return LeaseKeys.Of(name, options.LockOptions);
+        }
+        foreach (var lease in options.Leases)
+        {
+            yield return new LeaseKeys(LeaseQueue.QueuedLease.Of(lease, deployment)?.Key ?? throw new ArgumentException(
+                $"'{lease.Resource}' is not an exclusive lease on this deployment. Pass its fencing token to the script instead.",
+                nameof(options)));
+        }
+    }
+
+    /// <summary>Sends the script once. A null in <paramref name="leases"/> stands for a lock that only has to be free.</summary>
+    private async Task<RedisResult> SendAsync(
+        RedisScript script, RedisKey[] keys, RedisValue[] arguments, ILease?[] leases, Durability durability,
+        CancellationToken cancellationToken)
+    {
+        var queued = Array.ConvertAll(leases, lease => lease is null ? null : LeaseQueue.QueuedLease.Of(lease, deployment));
+        // The server rejects any holder that does not match the lease.
+        RedisValue[] holders = [.. queued.Select(lease => (RedisValue)(lease is null ? "" : lease.TryBeginWrite() ?? "lost"))];
+        var wrapped = s_wrapped.GetValue(script, static own => own.Wrap($"{s_before} function aspireredis.script(...)", $"end\n{s_after}"));
+        var result = await writer.EvaluateAsync(
+            wrapped, keys, [.. arguments, .. holders, holders.Length, durability != Durability.Memory], durability, cancellationToken)
+            .ConfigureAwait(false);
+        // An earlier attempt of a repeatable script may still be on its way.
+        if (!script.Repeatable)
+        {
+            Array.ForEach(queued, lease => lease?.EndWrite());
+        }
+        return result;
+    }
+}

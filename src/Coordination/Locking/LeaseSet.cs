@@ -1,0 +1,59 @@
+using System.Collections;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Several leases that were acquired together, ordered by name. Dispose the set to release them all.</summary>
+/// <remarks>Safe for concurrent use.</remarks>
+public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
+{
+    private readonly List<ILease> _leases = [];
+
+    private LeaseSet()
+    {
+    }
+
+    /// <summary>Gets the number of leases.</summary>
+    public int Count => _leases.Count;
+
+    /// <inheritdoc/>
+    public ILease this[int index] => _leases[index];
+
+    /// <summary>Gets the lease with the given name.</summary>
+    /// <exception cref="KeyNotFoundException">The set has no lease with this name.</exception>
+    public ILease this[string resource]
+        => _leases.Find(lease => lease.Resource == resource) ?? throw new KeyNotFoundException($"The set has no lease '{resource}'.");
+
+    /// <inheritdoc/>
+    public IEnumerator<ILease> GetEnumerator() => _leases.GetEnumerator();
+
+    IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
+
+    /// <summary>Releases all leases. Does not throw if Redis is unavailable; the leases then expire on their own.</summary>
+    public ValueTask DisposeAsync() => new(Task.WhenAll(_leases.Select(lease => lease.DisposeAsync().AsTask())));
+
+    internal static async Task<LeaseSet> AcquireAsync(
+        ILeaseProvider provider, IEnumerable<string> resources, LeaseOptions options, CancellationToken cancellationToken)
+    {
+        options = options with { WaitTimeout = options.WaitTimeout ?? LeaseOptions.DefaultOfAcquire.WaitTimeout };
+        options.Validate();
+        var start = TimeProvider.System.GetTimestamp();
+        var set = new LeaseSet();
+        try
+        {
+            // All callers use the same order, so no two of them can wait for each other.
+            foreach (var resource in resources.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal))
+            {
+                var left = set.Count == 0 || options.WaitTimeout == Timeout.InfiniteTimeSpan ? options.WaitTimeout
+                    : TimeSpan.FromTicks(Math.Max(0, (options.Wait - TimeProvider.System.GetElapsedTime(start)).Ticks));
+                set._leases.Add(await provider.AcquireAsync(resource, options with { WaitTimeout = left }, cancellationToken)
+                    .ConfigureAwait(false));
+            }
+            return set;
+        }
+        catch
+        {
+            await set.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+}
