@@ -94,8 +94,8 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
                 return HandlerResult.Handled;
             });
         var read = 0L;
-        await Eventually.TrueAsync(async () => (read = await client.Database.PendingOfAsync("draining", "g", "first")) >= 20,
-            "the consumer has read as many events as it may");
+        await Eventually.TrueAsync(async () => (read = await client.Database.PendingOfAsync("draining", "g", "first")) >= 20
+            && first.Received.Count > 0, "the consumer has read as many events as it may, and the handler has started");
         Assert.Single(first.Received);
 
         await first.StopAsync();
