@@ -111,8 +111,8 @@ internal sealed class OrderStore(
     public static string EventIdOf(Order order) => $"{order.OrderId}-placed";
 
     /// <summary>
-    /// Marks an order as awaiting its payment, and schedules its cancellation after <see cref="OrderOptions.PaymentTimeout"/>. Has no effect
-    /// if the order has any status other than <see cref="OrderStatus.Placed"/>.
+    /// Marks an order as awaiting its payment, and schedules its cancellation after <see cref="OrderOptions.PaymentTimeout"/>. Has no
+    /// effect if the order has any status other than <see cref="OrderStatus.Placed"/>.
     /// </summary>
     public async Task AwaitPaymentAsync(string orderId, CancellationToken cancellationToken)
     {

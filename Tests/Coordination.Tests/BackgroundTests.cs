@@ -18,10 +18,10 @@ public sealed class BackgroundTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task Channel_handler_does_not_run_in_the_request_that_subscribed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Listener.Topic("ambient");
+        var topic = new TestChannel(client.Deployment, "ambient");
         s_request.Value = "request";
-        await using var subscription = await new ChannelSubscriber(client.Deployment).SubscribeAsync(topic, new Listener(_ => SeeAsync()));
-        await new ChannelPublisher(client.Deployment).PublishAsync(topic, new Said("hello"));
+        await using var subscription = await topic.SubscribeAsync(new Listener(_ => SeeAsync()));
+        await topic.SendAsync(new Said("hello"));
 
         Assert.Null(await _seen.Task.WaitAsync(Eventually.DefaultBound));
     }

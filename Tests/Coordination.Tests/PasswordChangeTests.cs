@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.LocalServers;

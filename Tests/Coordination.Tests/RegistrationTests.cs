@@ -49,6 +49,17 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task First_call_waits_for_the_connection_if_no_host_has_started()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        builder.Services.AddRedisCoordinationCore();
+        await using var services = builder.Services.BuildServiceProvider();
+
+        Assert.Null(await services.GetRequiredService<IRedisStore>().GetAsync<Numbered>("missing"));
+    }
+
+    [Fact]
     public void Two_handlers_with_the_same_group_are_rejected()
     {
         var thrown = Assert.Throws<InvalidOperationException>(() => Build(services =>
@@ -79,7 +90,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordination();
+        builder.Services.AddRedisCoordinationCore();
         add(builder.Services);
         return builder.Build();
     }

@@ -40,7 +40,7 @@ public sealed class SynchronizationContextTests(RedisFixture redis) : IClassFixt
         Wait(deployment.RunAsync("blocking:key", database => database.StringSetAsync("blocking:key", 1), repeatable: true));
         Wait(new StreamProducer(deployment, TimeProvider.System)
             .AppendAsync(Numbered.Topic("blocking:stream"), new Numbered(1)));
-        var subscription = Wait(new ChannelSubscriber(deployment).SubscribeAsync(Listener.Topic("blocking"), new Listener()));
+        var subscription = Wait(new TestChannel(deployment, "blocking").SubscribeAsync(new Listener()));
         Wait(subscription.DisposeAsync().AsTask());
         Wait(leases.DisposeAsync().AsTask());
         Wait(deployment.DisposeAsync().AsTask());

@@ -24,7 +24,6 @@ public sealed class ValueLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         var closed = 0;
         client.Connection.ConnectionFailed += (_, _) => Interlocked.Increment(ref closed);
         var script = RedisScript.Load<ValueLimitTests>("add");
-        using var message = new ChannelPublisher(deployment).Prepare(Listener.Topic("long"), new Said("x"));
 
         await RefusedAsync(() => deployment.RunAsync("long", d => d.StringSetAsync("long", s_long), repeatable: true));
         await RefusedAsync(() => deployment.RunAsync("long", d => d.HashSetAsync("long", [new("a", 1), new("b", s_long)]).ContinueWith(_ => 0),
@@ -39,7 +38,7 @@ public sealed class ValueLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         await RefusedAsync(() => deployment.EvaluateAsync(script, ["long"], [s_long]));
         await using var writer = client.CreateWriter();
         await RefusedAsync(() => writer.EvaluateAsync(script, ["long"], [s_long], Durability.Replica, CancellationToken.None));
-        await RefusedAsync(() => new ChannelPublisher(deployment).PublishAsync(Listener.Topic("long"), new Said(new string('x', s_long.Length))));
+        await RefusedAsync(() => new TestChannel(deployment, "long").SendAsync(new Said(new string('x', s_long.Length))));
 
         Assert.True(await deployment.RunAsync("long", d => d.StringSetAsync("long", new byte[1024 * 1024]), repeatable: true));
         Assert.Equal(0, closed);

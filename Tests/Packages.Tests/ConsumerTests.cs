@@ -1,10 +1,7 @@
 using System.Net;
-using System.Net.Http.Json;
-using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
-using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests;
 
@@ -16,13 +13,11 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
     [Fact]
     public async Task Service_of_get_started_page_runs()
     {
-        var library = Section("### Write a service");
         await DotNet.RunAsync(packages.Projects, "new", "web", "-n", "Api", "--no-restore");
         var project = Path.Combine(packages.Projects, "Api");
         await DotNet.RunAsync(project, "add", "package", "AspireRedis.Client", "--version", packages.Version, "--no-restore");
-        await File.WriteAllTextAsync(Path.Combine(project, "Program.cs"), Block(library, "csharp"));
-        await File.WriteAllTextAsync(Path.Combine(project, "take-item.lua"), Block(library, "lua"));
-        await AddAsync(Path.Combine(project, "Api.csproj"), Block(library, "xml"));
+        await File.WriteAllTextAsync(
+            Path.Combine(project, "Program.cs"), Block(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "README.md")), "csharp"));
 
         await DotNet.RunAsync(project, "build", "-c", "Release", "-warnaserror", "--nologo", "-o", Path.Combine(project, "out"));
 
@@ -33,21 +28,14 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
             ["ASPNETCORE_URLS"] = url,
         });
         using var http = new HttpClient { BaseAddress = new Uri(url) };
-        await Eventually.TrueAsync(async () => (await http.GetAsync("/health")).StatusCode == HttpStatusCode.OK,
-            "the application is healthy");
+        await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
 
-        using var taken = await http.PostAsync("/items/chair/take", null);
+        Assert.Equal(HttpStatusCode.OK, await HoldAsync("1"));
+        Assert.Equal(HttpStatusCode.OK, await HoldAsync("1"));
+        await Eventually.TrueAsync(async () => await HoldAsync($"{Guid.NewGuid()}") == HttpStatusCode.OK, "the hold expires");
 
-        Assert.True(taken.StatusCode == HttpStatusCode.OK, api.Output);
-        var answer = await taken.Content.ReadFromJsonAsync<JsonElement>();
-        Assert.Equal(9, answer.GetProperty("left").GetInt32());
-        // The write must have stored the lease's fencing token.
-        using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
-        var token = answer.GetProperty("fencingToken").GetInt64();
-        Assert.True(token > 0);
-        Assert.Equal(token, (long)await connection.GetDatabase().HashGetAsync("item:chair", "fence"));
-        await Eventually.TrueAsync(() => api.Output.Contains("chair was taken.", StringComparison.Ordinal),
-            "the group handles the event");
+        async Task<HttpStatusCode> HoldAsync(string key) => (await http.SendAsync(
+            new(HttpMethod.Post, "/seats/A1/hold?buyer=ann") { Headers = { { "Idempotency-Key", key } } })).StatusCode;
     }
 
     [Fact]
@@ -56,7 +44,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
         var hosting = AspireVersion().Match(File.ReadAllText(Path.Combine(Repository.Root, "Directory.Packages.props")))
             .Groups["version"].Value;
         var solution = Directory.CreateDirectory(Path.Combine(packages.Projects, "with-aspire")).FullName;
-        await DotNet.RunAsync(solution, "new", "web", "-n", "Api", "--no-restore");
+        await DotNet.RunAsync(solution, "new", "web", "-n", "Tickets", "--no-restore");
         var project = Directory.CreateDirectory(Path.Combine(solution, "AppHost")).FullName;
         await File.WriteAllTextAsync(Path.Combine(project, "AppHost.cs"), Block(Section("## Start Redis with Aspire"), "csharp"));
         await File.WriteAllTextAsync(Path.Combine(project, "AppHost.csproj"),
@@ -98,10 +86,6 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
         Assert.True(match.Success, $"No {language} in:\n{section}");
         return match.Groups["code"].Value;
     }
-
-    private static async Task AddAsync(string project, string items)
-        => await File.WriteAllTextAsync(project, (await File.ReadAllTextAsync(project))
-        .Replace("</Project>", $"{items}</Project>", StringComparison.Ordinal));
 
     [GeneratedRegex("<AspireVersion>(?<version>[^<]+)<")]
     private static partial Regex AspireVersion();

@@ -11,35 +11,20 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(2);
 
     [Fact]
-    public async Task Lease()
+    public async Task Seats()
     {
         var url = ShopServices.NewUrl();
-        await using var service = ServiceProcess.StartDotNet(BuiltProject.Path("samples/Lease"), new Dictionary<string, string?>
+        await using var service = ServiceProcess.StartDotNet(BuiltProject.Path("samples/Seats"), new Dictionary<string, string?>
         {
             ["ConnectionStrings__redis"] = redis.ConnectionString,
             ["ASPNETCORE_URLS"] = url,
         });
         using var http = new HttpClient { BaseAddress = new Uri(url), Timeout = s_bound };
         await Eventually.HoldsAsync(() => http.GetAsync("/"), "the service answers");
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
-        var database = connection.GetDatabase();
+        var answers = await Task.WhenAll(Enumerable.Range(0, 5).Select(n => http.SendAsync(
+            new(HttpMethod.Post, $"/seats/A1/hold?buyer={n}") { Headers = { { "Idempotency-Key", $"{n}" } } })));
 
-        var inspection = http.PostAsync("/inspect", null);
-        await Eventually.HoldsAsync(async () => Assert.True(await database.KeyExistsAsync("lock:sofa")), "the inspection holds the lock");
-        var answers = await Task.WhenAll(Enumerable.Range(0, 2).Select(n => http.PostAsync($"/buy?buyer={n}", null)));
-
-        Assert.False(await database.KeyExistsAsync("lock:sofa"), "The buyers did not wait for the inspection.");
-        Assert.True((await inspection).IsSuccessStatusCode);
-        var texts = await Task.WhenAll(answers.Select(a => a.Content.ReadAsStringAsync()));
-        Assert.Equal(["Sold out.", "The sofa is yours."], texts.Order(StringComparer.Ordinal));
-    }
-
-    [Fact]
-    public async Task Guarded_write()
-    {
-        var output = await RunAsync("GuardedWrite", redis.ConnectionString);
-
-        Assert.Equal(["The first lease is lost.", "The holder writes 5: accepted.", "The late one writes 9: refused.", "In stock: 5."], output);
+        Assert.Equal([200, 409, 409, 409, 409], answers.Select(answer => (int)answer.StatusCode).Order());
     }
 
     [Fact]
@@ -64,27 +49,6 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
                 "Handled Bremen, delivery 1.", "Handled Kiel, delivery 2.", "Handled Ulm, delivery 1.", "Kiel failed.",
             ],
             output.SkipLast(1).Order(StringComparer.Ordinal));
-    }
-
-    [Fact]
-    public async Task Durable_write_on_a_single_server()
-    {
-        var output = await RunAsync("DurableWrite", redis.ConnectionString);
-
-        Assert.Equal(2, output.Count);
-        Assert.StartsWith("Replica: written, but not acknowledged.", output[0], StringComparison.Ordinal);
-        Assert.Equal("Memory: written and acknowledged.", output[1]);
-    }
-
-    [Fact]
-    [Trait("Category", "Long")]
-    public async Task Durable_write_with_a_replica()
-    {
-        await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
-
-        var output = await RunAsync("DurableWrite", servers.ConnectionString);
-
-        Assert.Equal(["Replica: written and acknowledged.", "Memory: written and acknowledged."], output);
     }
 
     [Fact]

@@ -1,63 +1,102 @@
 using System.Net;
 using System.Net.Http.Json;
-using System.Text.Json;
 using Aspire.Hosting.Testing;
 using AspireRedis.Testing;
 
 namespace AspireRedis.Packages.Tests;
 
-/// <summary>Tests the web sample, both standalone and with its AppHost.</summary>
-public sealed class ApiTests(RedisFixture redis) : IClassFixture<RedisFixture>
+/// <summary>Tests the ticket sample, both standalone and with its AppHost.</summary>
+public sealed class TicketsTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(4);
+    [Fact]
+    public async Task Seats_are_held_issued_and_refunded()
+    {
+        await using var service = await StartAsync("00:10:00");
+
+        await AssertBookingAsync(service.Http);
+
+        var jammed = await ReadAsync(await HoldAsync(service.Http, "jammed", "A13"));
+        await service.Http.PostAsync($"/bookings/{jammed.Id}/confirm", null);
+        await UntilAsync(service.Http, jammed, "Refunded");
+        Assert.Equal(HttpStatusCode.Created, (await HoldAsync(service.Http, "again", "A13")).StatusCode);
+    }
 
     [Fact]
-    public async Task An_item_is_taken_until_there_is_none()
+    public async Task Hold_expires_although_the_service_was_killed()
     {
-        var url = ShopServices.NewUrl();
-        await using var api = ServiceProcess.StartDotNet(BuiltProject.Path("samples/Api"), new Dictionary<string, string?>
+        Booking booking;
+        await using (var killed = await StartAsync("00:00:01"))
         {
-            ["ConnectionStrings__redis"] = redis.ConnectionString,
-            ["ASPNETCORE_URLS"] = url,
-            ["ASPNETCORE_ENVIRONMENT"] = "Development",
-        });
-        await api.WaitHealthyAsync(new Uri($"{url}/health"));
-        using var http = new HttpClient { BaseAddress = new Uri(url) };
+            booking = await ReadAsync(await HoldAsync(killed.Http, "expiring", "C1", "C2"));
+            killed.Process.Kill();
+        }
+        await using var service = await StartAsync("00:10:00");
 
-        await AssertSoldOutAsync(http);
+        await UntilAsync(service.Http, booking, "Expired");
+
+        Assert.Equal(HttpStatusCode.Conflict, (await service.Http.PostAsync($"/bookings/{booking.Id}/confirm", null)).StatusCode);
+        Assert.Equal(HttpStatusCode.Created, (await HoldAsync(service.Http, "next", "C1", "C2")).StatusCode);
     }
 
     [Fact]
     [Trait("Category", "Long")]
-    public async Task AppHost_starts_the_API_on_Sentinels()
+    public async Task AppHost_starts_the_sample_on_Sentinels()
     {
-        using var bound = new CancellationTokenSource(s_bound);
-        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Api_AppHost>(["--Redis:Mode=executable"], bound.Token);
+        using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(4));
+        var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Tickets_AppHost>(["--Redis:Mode=executable"], bound.Token);
         await using var app = await builder.BuildAsync(bound.Token);
         await app.StartAsync(bound.Token);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("api", bound.Token);
-        using var http = app.CreateHttpClient("api");
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("tickets", bound.Token);
+        using var http = app.CreateHttpClient("tickets");
         await Eventually.TrueAsync(async () => (await http.GetAsync("/health")).IsSuccessStatusCode, "the API is healthy", cancellationToken: bound.Token);
 
-        await AssertSoldOutAsync(http);
+        await AssertBookingAsync(http);
     }
 
-    private static async Task AssertSoldOutAsync(HttpClient http)
+    private static async Task AssertBookingAsync(HttpClient http)
     {
-        // Ten items are in stock, so two of the twelve simultaneous requests must fail.
-        var taken = await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => http.PostAsync("/items/chair/take", null)));
+        // All buyers want the seat B0, so only one of them may get any seat.
+        var answers = await Task.WhenAll(Enumerable.Range(1, 10).Select(n => HoldAsync(http, $"buyer-{n}", $"B{n}", "B0")));
+        var booking = await ReadAsync(Assert.Single(answers, answer => answer.StatusCode != HttpStatusCode.Conflict));
+        var winner = booking.Seats[0][1..];
+        Assert.Equal(booking.Id, (await ReadAsync(await HoldAsync(http, $"buyer-{winner}", booking.Seats))).Id);
+        await ReadAsync(await HoldAsync(http, "others", [.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(booking.Seats)]));
 
-        Assert.Equal(10, taken.Count(t => t.StatusCode == HttpStatusCode.OK));
-        Assert.Equal(2, taken.Count(t => t.StatusCode == HttpStatusCode.Conflict));
-        var left = await Task.WhenAll(taken.Where(t => t.IsSuccessStatusCode)
-            .Select(async t => (await t.Content.ReadFromJsonAsync<JsonElement>()).GetProperty("left").GetInt32()));
-        Assert.Equal(Enumerable.Range(0, 10), left.Order());
-        // The consumer group must have handled all events.
-        await Eventually.HoldsAsync(async () =>
+        await http.PostAsync($"/bookings/{booking.Id}/confirm", null);
+        await UntilAsync(http, booking, "Issued");
+    }
+
+    private static Task<HttpResponseMessage> HoldAsync(HttpClient http, string key, params string[] seats)
+        => http.SendAsync(new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", key } } });
+
+    private static async Task<Booking> ReadAsync(HttpResponseMessage response)
+        => (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Booking>())!;
+
+    private static Task UntilAsync(HttpClient http, Booking booking, string status) => Eventually.HoldsAsync(
+        async () => Assert.Equal(status, (await ReadAsync(await http.GetAsync($"/bookings/{booking.Id}"))).Status), $"the booking is {status}");
+
+    private async Task<Service> StartAsync(string holdPeriod)
+    {
+        var url = ShopServices.NewUrl();
+        var process = ServiceProcess.StartDotNet(BuiltProject.Path("samples/Tickets"), new Dictionary<string, string?>
         {
-            var group = (await http.GetFromJsonAsync<JsonElement>("/dead-letters")).EnumerateArray().Single();
-            Assert.Equal("warehouse", group.GetProperty("group").GetString());
-            Assert.Equal((0, 0, 0), (group.GetProperty("lag").GetInt32(), group.GetProperty("pending").GetInt32(), group.GetProperty("deadLetters").GetInt32()));
-        }, "the events are handled");
+            ["ConnectionStrings__redis"] = redis.ConnectionString,
+            ["ASPNETCORE_URLS"] = url,
+            ["HoldPeriod"] = holdPeriod,
+            ["Consumer__MinIdle"] = "00:00:02",
+        });
+        await process.WaitHealthyAsync(new Uri($"{url}/health"));
+        return new(process, new HttpClient { BaseAddress = new Uri(url) });
+    }
+
+    private sealed record Booking(string Id, string[] Seats, string Status);
+
+    private sealed record Service(ServiceProcess Process, HttpClient Http) : IAsyncDisposable
+    {
+        public ValueTask DisposeAsync()
+        {
+            Http.Dispose();
+            return Process.DisposeAsync();
+        }
     }
 }

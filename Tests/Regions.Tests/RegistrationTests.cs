@@ -11,7 +11,7 @@ public sealed class RegistrationTests
     public async Task Monitor_that_is_registered_by_hand_guards_the_deployment()
     {
         await using var monitor = new RegionMonitor(RegionOptionsTests.Valid());
-        await using var provider = Services().AddSingleton(monitor).AddRedisCoordination().BuildServiceProvider();
+        await using var provider = Services().AddSingleton(monitor).AddRedisCoordinationCore().Services.BuildServiceProvider();
 
         Assert.Same(monitor.Guard, provider.GetRequiredService<RedisDeployment>().PrimaryOf("key").Guard);
     }
@@ -20,7 +20,7 @@ public sealed class RegistrationTests
     public async Task Monitor_that_is_registered_as_a_hosted_service_only_is_refused()
     {
         await using var provider = Services().AddSingleton(RegionOptionsTests.Valid())
-            .AddHostedService<RegionMonitor>().AddRedisCoordination().BuildServiceProvider();
+            .AddHostedService<RegionMonitor>().AddRedisCoordinationCore().Services.BuildServiceProvider();
 
         var e = Assert.Throws<InvalidOperationException>(provider.GetRequiredService<RedisDeployment>);
         Assert.Contains("Register it as a singleton of its own type too.", e.Message, StringComparison.Ordinal);

@@ -14,16 +14,20 @@ public sealed partial class LayerTests
     {
         ["src/Coordination"] =
         [
-            "Diagnostics < Failover < Scripts < Durability < Locking < Streams < PubSub",
+            "Diagnostics < Failover < Scripts < Durability < Locking < Partitioning < Deduplication < Streams",
+            "Streams < PubSub < Transactions",
             "Locking < Commands",
             "Locking < RateLimiting",
             "Locking < Jobs",
             "Durability < Monitoring",
             "Failover < Switchover",
         ],
-        ["src/Client"] = ["RateLimiting"],
+        ["src/Client"] = ["RateLimiting", "Idempotency"],
         ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands"],
     };
+
+    private static readonly string[] s_usualNamespaces =
+        ["AspireRedis.Coordination", "Microsoft.AspNetCore.Builder", "Microsoft.Extensions.Hosting"];
 
     private static readonly List<Package> s_packages = [.. SourceTree.Files(".csproj").Select(Package.Read).OfType<Package>()];
 
@@ -49,11 +53,13 @@ public sealed partial class LayerTests
     }
 
     /// <summary>
-    /// A namespace may omit the last folders of the path, so that users need fewer using directives. See docs/decisions.md.
+    /// A namespace may omit the last folders of the path, so that users need fewer using directives. For the same reason, types
+    /// that every application uses may be in one of <see cref="s_usualNamespaces"/>.
     /// </summary>
     [Fact]
     public void Namespaces_follow_folders()
         => SourceTreeTests.AssertNone(s_packages.SelectMany(package => package.Files
+            .Where(file => !s_usualNamespaces.Contains(file.Namespace))
             .Where(file => !$"{package.Namespace}.{file.Path[(package.Folder.Length + 1)..].Replace('/', '.')}"
                     .StartsWith($"{file.Namespace}.", StringComparison.Ordinal)
                 || !$"{file.Namespace}.".StartsWith($"{package.Namespace}.", StringComparison.Ordinal))

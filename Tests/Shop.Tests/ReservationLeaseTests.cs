@@ -114,7 +114,7 @@ public sealed class ReservationLeaseTests(RedisFixture redis) : IClassFixture<Re
             var options = new OptionsWrapper<ReservationOptions>(Options);
             Leases = new RedisLeaseProvider(deployment, durable: _writer);
             var services = new ServiceCollection().AddSingleton(deployment).AddSingleton(_writer).AddSingleton(Leases);
-            services.AddRedisCoordination();
+            services.AddRedisCoordinationCore();
             var leases = new StockLeases(Leases, services.BuildServiceProvider().GetRequiredService<IRedisCommands>(), s_keys, options);
             _products = new ProductStore(deployment, _writer, leases, s_keys, options);
             _store = new ReservationStore(deployment, _writer, leases, s_keys, options);

@@ -1,20 +1,30 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination();   // Reads ConnectionStrings:redis.
+builder.AddRedisCoordination().AddHandler<HoldExpired, FreeSeat>("expiry");   // Reads ConnectionStrings:redis.
 var app = builder.Build();
 
-// EvaluateAsync waits for the lock, and then runs the script. If the lock is free, this takes one round trip to Redis.
-var sell = RedisScript.FromText("sell", "return redis.call('SETNX', KEYS[1], ARGV[1])");
-app.MapPost("/buy", async (IRedisCommands redis, string buyer)
-    => (bool)await redis.EvaluateAsync(sell, ["sofa:buyer"], [buyer], new() { Locks = ["lock:sofa"] }) ? "The sofa is yours." : "Sold out.");
-
-// For longer work, acquire a lease: a lock that renews itself, and expires if your process dies.
-app.MapPost("/inspect", async (ILeaseProvider locks) =>
+// Exactly one buyer gets a seat, however many instances run. The record, the event and the timer are committed together.
+app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) => store.TransactAsync(async tx =>
 {
-    await using var lease = await locks.AcquireAsync("lock:sofa");
-    await Task.Delay(5000, lease.LostToken);   // Your work goes here. If the lock is lost, this token is cancelled.
-});
-
+    if (await tx.GetAsync<Seat>(id) is not null)
+    {
+        return Results.Conflict();
+    }
+    tx.Set(id, new Seat(buyer));
+    tx.Publish(new SeatHeld(id, buyer));
+    tx.Schedule(new HoldExpired(id), TimeSpan.FromSeconds(10), key: id);
+    return Results.Ok();
+})).RequireIdempotencyKey();   // A repeated request gets the first answer.
 app.Run();
+
+internal sealed record Seat(string Holder);
+internal sealed record SeatHeld(string Id, string Buyer);
+internal sealed record HoldExpired(string Id);
+
+// The transaction also acknowledges the event, so it takes effect once, even if the process is killed.
+internal sealed class FreeSeat(IRedisStore store) : IEventHandler<HoldExpired>
+{
+    public Task HandleAsync(HoldExpired message, EventContext context, CancellationToken cancellationToken)
+        => store.WriteAsync(tx => tx.Delete<Seat>(message.Id), cancellationToken: cancellationToken);
+}

@@ -1,5 +1,4 @@
 using System.ComponentModel.DataAnnotations;
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Configuration;

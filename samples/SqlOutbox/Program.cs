@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Configuration;

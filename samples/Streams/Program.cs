@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;

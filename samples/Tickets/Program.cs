@@ -1,49 +1,46 @@
-using System.Text.Json.Serialization;
-using AspireRedis.Client;
 using AspireRedis.Coordination;
+using Tickets;
 
+// A ticket shop. Run: dotnet run --project samples/Tickets.AppHost, and send the requests in Tickets.http.
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination();   // Reads ConnectionStrings:redis, for example localhost:6379.
-builder.Services.AddConsumerGroup<ItemTaken, Warehouse>(ItemTaken.Topic, "warehouse");
-builder.Services.AddHealthChecks();
+builder.Services.AddSingleton<PaymentGateway>().AddSingleton<TicketPrinter>();
+builder.AddRedisCoordination()
+    .AddHandler<HoldExpired, BookingSteps>("expire")
+    .AddHandler<BookingConfirmed, BookingSteps>("charge")
+    .AddHandler<BookingPaid, BookingSteps>("issue", group => group.MaxDeliveries = 3)
+    .AddHandler<BookingFailed, BookingSteps>("refund");
 var app = builder.Build();
-app.MapHealthChecks("/health");
-if (app.Environment.IsDevelopment())
+
+// Holds all seats or none. The seats, the booking and the timer are committed together.
+app.MapPost("/bookings", (string[] seats, IRedisStore store, IIdempotentRequests request) => store.TransactAsync(async tx =>
 {
-    app.MapDeadLetters();   // In production, add RequireAuthorization, because these endpoints can delete events.
-}
-
-var takeItem = RedisScript.Load<ItemTaken>("take-item");   // take-item.lua
-
-app.MapPost("/items/{item}/take", async (
-    string item, ILeaseProvider leases, StreamProducer producer, DurableWriter writer, CancellationToken cancellationToken) =>
-{
-    // Waiting requests get the lease in FIFO order. It is renewed until it is disposed.
-    await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: cancellationToken);
-
-    // Work that only one request may do at a time goes here, such as charging the customer.
-
-    // One script updates the stock and appends the event, so a crash cannot separate them.
-    using var taken = producer.PrepareAppend(ItemTaken.Topic, new ItemTaken(item));
-    var left = (long)await writer.EvaluateAsync(
-        takeItem, [$"item:{item}", taken.Stream], [lease.FencingToken, .. taken.Fields], Durability.Memory, cancellationToken);
-    return left < 0 ? Results.Conflict() : Results.Ok(new { item, left, lease.FencingToken });
-});
-app.Run();
-
-internal sealed record ItemTaken(string Item)
-{
-    public static StreamTopic<ItemTaken> Topic { get; } = new("items-taken", "item-taken", schemaVersion: 1, Contract.Default.ItemTaken);
-}
-
-[JsonSerializable(typeof(ItemTaken))]
-internal sealed partial class Contract : JsonSerializerContext;
-
-internal sealed class Warehouse(ILogger<Warehouse> logger) : IStreamHandler<ItemTaken>
-{
-    public Task<HandlerResult> HandleAsync(StreamMessage<ItemTaken> message, CancellationToken cancellationToken)
+    if (seats.Length is < 1 or > 10 || seats.Any(seat => seat is not { Length: > 0 and <= 8 }))
     {
-        logger.LogInformation("{Item} was taken.", message.Value.Item);
-        return Task.FromResult(HandlerResult.Handled);
+        return Results.Problem("Choose 1 to 10 seats, such as A1.", statusCode: 400);
     }
-}
+    var booking = new Booking(request.CurrentId, [.. seats.Distinct()], Status.Held);
+    if ((await Task.WhenAll(booking.Seats.Select(tx.GetAsync<Seat>))).Any(seat => seat is not null))
+    {
+        return Results.Problem("One of the seats is taken.", statusCode: 409);
+    }
+    Array.ForEach(booking.Seats, seat => tx.Set(seat, new Seat(booking.Id)));
+    tx.Set(booking.Id, booking);
+    tx.Schedule(new HoldExpired(booking.Id), app.Configuration.GetValue("HoldPeriod", TimeSpan.FromMinutes(10)), key: booking.Id);
+    return Results.Created($"/bookings/{booking.Id}", booking);
+})).RequireIdempotencyKey();
+
+app.MapPost("/bookings/{id:length(32)}/confirm", (string id, IRedisStore store) => store.TransactAsync(async tx =>
+{
+    if (await tx.MoveAsync(id, Status.Held, Status.Confirmed))
+    {
+        tx.CancelScheduled<HoldExpired>(id);
+        tx.Publish(new BookingConfirmed(id));
+    }
+    return await tx.GetAsync<Booking>(id) is { Status: not Status.Expired } booking ? Results.Ok(booking)
+        : Results.Problem("The booking has expired or does not exist.", statusCode: 409);
+}));
+
+app.MapGet("/bookings/{id:length(32)}", async (string id, IRedisStore store)
+    => await store.GetAsync<Booking>(id) is { } booking ? Results.Ok(booking) : Results.NotFound());
+app.MapHealthChecks("/health");
+app.Run();

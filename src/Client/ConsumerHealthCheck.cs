@@ -11,7 +11,7 @@ namespace AspireRedis.Client;
 /// would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(
-    RedisDeployment deployment, StreamGroups groups, IEnumerable<ConsumerGroupRegistration> registrations,
+    RedisDeployment deployment, StreamGroups groups, ConsumerGroupService consumers,
     IOptions<ConsumerHealthOptions> options, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
@@ -24,7 +24,7 @@ internal sealed class ConsumerHealthCheck(
         }
         var data = new Dictionary<string, object>();
         List<string> problems = [];
-        foreach (var registration in registrations)
+        foreach (var registration in consumers.Registrations)
         {
             var (stream, group) = registration;
             using var timeout = new CancellationTokenSource(s_timeout, clock);

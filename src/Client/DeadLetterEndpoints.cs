@@ -113,11 +113,11 @@ public static class DeadLetterEndpoints
     }
 
     private static async Task<Ok<List<ConsumerGroupView>>> GroupsAsync(
-        [FromServices] IEnumerable<ConsumerGroupRegistration> registrations, [FromServices] StreamGroups groups,
+        [FromServices] ConsumerGroupService consumers, [FromServices] StreamGroups groups,
         CancellationToken cancellationToken)
     {
         List<ConsumerGroupView> views = [];
-        foreach (var (stream, group) in registrations.SelectMany(r => r.Streams.Select(stream => (stream, r.Group))))
+        foreach (var (stream, group) in consumers.Registrations.SelectMany(r => r.Streams.Select(stream => (stream, r.Group))))
         {
             if (await groups.DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is { } status)
             {
@@ -129,11 +129,11 @@ public static class DeadLetterEndpoints
     }
 
     private static async Task<Results<Ok<DeadLetterPage>, ValidationProblem, ProblemHttpResult>> ListAsync(
-        PathName stream, string? after, int? count, [FromServices] IEnumerable<ConsumerGroupRegistration> registrations,
+        PathName stream, string? after, int? count, [FromServices] ConsumerGroupService consumers,
         [FromServices] DeadLetters letters,
         CancellationToken cancellationToken)
     {
-        if (OwnGroups(registrations, stream) is not { Count: > 0 } own)
+        if (OwnGroups(consumers, stream) is not { Count: > 0 } own)
         {
             return NoStream(stream);
         }
@@ -152,26 +152,26 @@ public static class DeadLetterEndpoints
     }
 
     private static async Task<Results<Ok<DeadLetter>, ProblemHttpResult>> GetAsync(
-        PathName stream, string id, [FromServices] IEnumerable<ConsumerGroupRegistration> registrations,
+        PathName stream, string id, [FromServices] ConsumerGroupService consumers,
         [FromServices] DeadLetters letters, CancellationToken cancellationToken)
-        => await FindAsync(stream, id, registrations, letters, cancellationToken)
+        => await FindAsync(stream, id, consumers, letters, cancellationToken)
             .ConfigureAwait(false) is { } letter ? TypedResults.Ok(letter)
             : NoLetter(stream, id);
 
     private static async Task<Results<Ok<Requeued>, ProblemHttpResult>> RequeueAsync(
-        PathName stream, string id, [FromServices] IEnumerable<ConsumerGroupRegistration> registrations,
+        PathName stream, string id, [FromServices] ConsumerGroupService consumers,
         [FromServices] DeadLetters letters, CancellationToken cancellationToken)
-        => await FindAsync(stream, id, registrations, letters, cancellationToken).ConfigureAwait(false) is not null
+        => await FindAsync(stream, id, consumers, letters, cancellationToken).ConfigureAwait(false) is not null
             && await letters.RequeueAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } entryId
             ? TypedResults.Ok(new Requeued(entryId))
             : NoLetter(stream, id);
 
     private static async Task<Results<Ok<RequeuedAll>, ValidationProblem, ProblemHttpResult>> RequeueAllAsync(
         PathName stream, string? group, string? reason, string? type, Age? olderThan, Age? youngerThan, int? limit,
-        string? from, bool? dryRun, [FromServices] IEnumerable<ConsumerGroupRegistration> registrations, [FromServices] DeadLetters letters,
+        string? from, bool? dryRun, [FromServices] ConsumerGroupService consumers, [FromServices] DeadLetters letters,
         CancellationToken cancellationToken)
     {
-        if (OwnGroups(registrations, stream) is not { Count: > 0 } own)
+        if (OwnGroups(consumers, stream) is not { Count: > 0 } own)
         {
             return NoStream(stream);
         }
@@ -202,23 +202,23 @@ public static class DeadLetterEndpoints
     }
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
-        PathName stream, string id, [FromServices] IEnumerable<ConsumerGroupRegistration> registrations,
+        PathName stream, string id, [FromServices] ConsumerGroupService consumers,
         [FromServices] DeadLetters letters, CancellationToken cancellationToken)
-        => await FindAsync(stream, id, registrations, letters, cancellationToken).ConfigureAwait(false) is not null
+        => await FindAsync(stream, id, consumers, letters, cancellationToken).ConfigureAwait(false) is not null
             && await letters.DeleteAsync(stream, id, cancellationToken).ConfigureAwait(false)
             ? TypedResults.NoContent()
             : NoLetter(stream, id);
 
     private static async Task<DeadLetter?> FindAsync(
-        string stream, string id, IEnumerable<ConsumerGroupRegistration> registrations, DeadLetters letters,
+        string stream, string id, ConsumerGroupService consumers, DeadLetters letters,
         CancellationToken cancellationToken)
-        => OwnGroups(registrations, stream) is { Count: > 0 } own && StreamEntryId.IsValid(id)
+        => OwnGroups(consumers, stream) is { Count: > 0 } own && StreamEntryId.IsValid(id)
             && await letters.FindAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } letter && own.Contains(letter.Group)
             ? letter
             : null;
 
-    private static HashSet<string> OwnGroups(IEnumerable<ConsumerGroupRegistration> registrations, string stream)
-        => [.. registrations.Where(r => r.Streams.Contains(stream)).Select(r => r.Group)];
+    private static HashSet<string> OwnGroups(ConsumerGroupService consumers, string stream)
+        => [.. consumers.Registrations.Where(r => r.Streams.Contains(stream)).Select(r => r.Group)];
 
     private static ProblemHttpResult NoStream(string stream)
         => TypedResults.Problem($"This service does not consume a stream named '{stream}'. GET /dead-letters lists its streams.", statusCode: StatusCodes.Status404NotFound,

@@ -1,13 +1,17 @@
 using System.Diagnostics.CodeAnalysis;
+using AspireRedis.Client;
+using AspireRedis.Client.Idempotency;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Trace;
 
-namespace AspireRedis.Client;
+namespace Microsoft.Extensions.Hosting;
 
 /// <summary>Provides extension methods that add Redis to a host.</summary>
 public static class RedisClientBuilderExtensions
@@ -16,8 +20,8 @@ public static class RedisClientBuilderExtensions
     private const string Ready = "ready";
 
     /// <summary>
-    /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordination"/> to a host, together with health
-    /// checks, traces and metrics. The host starts even if Redis is unavailable.
+    /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordinationCore"/> to a host, together with
+    /// health checks, traces and metrics. The host starts even if Redis is unavailable.
     /// </summary>
     /// <remarks>
     /// <para>These health checks have the tag <c>ready</c>:</para>
@@ -31,15 +35,14 @@ public static class RedisClientBuilderExtensions
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all three are healthy.</para>
     /// <para>
-    /// Use Redis through <see cref="RedisDeployment"/>. If Redis is unavailable, calls fail immediately instead of blocking a thread during
-    /// a connection attempt.
+    /// The configuration overrides options that are set in code: the section <c>Redis</c> for <see cref="RedisCoordinationOptions"/>, and
+    /// <c>Consumer</c> and <c>Consumer:GROUP</c> for <see cref="ConsumerGroupOptions"/>.
     /// </para>
     /// <para>
     /// To use several deployments, call this method once for each. From the second deployment on, the services are keyed services, with the
     /// connection name as the key. The names of their health checks end with the connection name, such as <c>redis:other</c>.
     /// </para>
     /// </remarks>
-    /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
     /// <param name="builder">The host builder.</param>
     /// <param name="connectionName">
     /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string is missing. For a
@@ -47,16 +50,22 @@ public static class RedisClientBuilderExtensions
     /// to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this setting's name, use capital letters,
     /// and underscores instead of hyphens. The AppHost provides the setting if Redis runs in containers.
     /// </param>
-    /// <returns>The same builder.</returns>
-    public static TBuilder AddRedisCoordination<TBuilder>(this TBuilder builder, string connectionName = "redis")
-        where TBuilder : IHostApplicationBuilder
+    /// <returns>A builder that adds handlers and settings.</returns>
+    public static RedisCoordinationBuilder AddRedisCoordination(this IHostApplicationBuilder builder, string connectionName = "redis")
     {
         ArgumentNullException.ThrowIfNull(builder);
-        if (builder.Services.DeploymentNames().Contains(connectionName))
+        var names = builder.Services.DeploymentNames();
+        if (names.Contains(connectionName))
         {
-            return builder;
+            return builder.Services.AddRedisCoordinationCore(connectionName);
         }
-        builder.Services.AddRedisCoordination(connectionName);
+        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, builder.Configuration.GetSection("Redis").Bind);
+        var redis = builder.Services.AddRedisCoordinationCore(connectionName);
+        if (names.Count == 0)
+        {
+            IdempotentRequests.AddTo(redis);
+        }
+        builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
         builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
         // This has no effect unless the application adds OpenTelemetry tracing and metrics.
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
@@ -71,7 +80,7 @@ public static class RedisClientBuilderExtensions
             ? Create<ClusterHealthCheck>(services) : Create<RedisHealthCheck>(services));
         Add("consumers", HealthStatus.Degraded, Create<ConsumerHealthCheck>);
         Add("redis-server", HealthStatus.Degraded, Create<ServerHealthCheck>);
-        return builder;
+        return redis;
 
         void Add(string name, HealthStatus? failure, Func<IServiceProvider, IHealthCheck> create) => health.Add(new HealthCheckRegistration(
             key is null ? name : $"{name}:{key}", provider => create(provider.Deployment(key)), failure, [Ready]));

@@ -8,6 +8,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
 
@@ -24,23 +25,11 @@ public static class RedisCoordinationServiceCollectionExtensions
     /// while Redis is unavailable.
     /// </summary>
     /// <remarks>
-    /// <para>This method adds these singletons:</para>
-    /// <list type="bullet">
-    /// <item><description>
-    /// for locks, <see cref="ILeaseProvider"/> (also as <see cref="RedisLeaseProvider"/>), <see cref="ISharedLeaseProvider"/>,
-    /// <see cref="ISemaphoreProvider"/> and <see cref="LeaseInspector"/>
-    /// </description></item>
-    /// <item><description>
-    /// for streams, <see cref="StreamProducer"/>, <see cref="Inbox"/>, <see cref="DeadLetters"/>, <see cref="StreamGroups"/> and
-    /// <see cref="StreamTrimmer"/>
-    /// </description></item>
-    /// <item><description>for channels, <see cref="ChannelPublisher"/> and <see cref="ChannelSubscriber"/></description></item>
-    /// <item><description>for rate limits, <see cref="RedisRateLimiters"/></description></item>
-    /// <item><description>for recurring jobs, <see cref="RecurringJobs"/></description></item>
-    /// <item><description>
-    /// for your own data, <see cref="RedisDeployment"/>, <see cref="DurableWriter"/> and <see cref="DeploymentInspector"/>
-    /// </description></item>
-    /// </list>
+    /// <para>
+    /// Application code injects <see cref="IRedisStore"/>, <see cref="IEventPublisher"/>, <see cref="IChannels"/> and
+    /// <see cref="ILeaseProvider"/>. In a web host, call <c>AddRedisCoordination</c> of the package AspireRedis.Client instead. It also
+    /// adds health checks, telemetry and settings from the configuration.
+    /// </para>
     /// <para>
     /// Call this method once for each deployment. You can inject the services of the first deployment without a key. For any other
     /// deployment, use the connection name as the key: <c>[FromKeyedServices("other")] ILeaseProvider leases</c>.
@@ -54,17 +43,17 @@ public static class RedisCoordinationServiceCollectionExtensions
     /// The name of the connection string in <c>ConnectionStrings</c>. See <see cref="RedisConnectionString"/> for the format. If the user
     /// or the password changes in the configuration, new connections use the new values.
     /// </param>
-    public static IServiceCollection AddRedisCoordination(this IServiceCollection services, string connectionName = "redis")
+    public static RedisCoordinationBuilder AddRedisCoordinationCore(this IServiceCollection services, string connectionName = "redis")
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
-        var names = services.DeploymentNames();
+        var (builder, names) = (new RedisCoordinationBuilder(services, connectionName), services.DeploymentNames());
         if (names.Contains(connectionName))
         {
-            return services;
+            return builder;
         }
         var key = names.Count == 0 ? null : connectionName;
-        services.TryAddSingleton(TimeProvider.System);
+        services.AddOptions().TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton(provider => new RecurringJobs(
             provider.GetRequiredService<RedisDeployment>(), provider.GetServices<RecurringJobSchedule>(),
             provider.GetRequiredService<TimeProvider>()));
@@ -84,14 +73,32 @@ public static class RedisCoordinationServiceCollectionExtensions
         Add(Create<StreamTrimmer>);
         Add(Create<DeadLetters>);
         Add(Create<Inbox>);
-        Add(Create<ChannelPublisher>);
-        Add(Create<ChannelSubscriber>);
         Add(Create<DurableWriter>);
-        Add(services => new DefaultDurability(services.GetRequiredService<RedisDeployment>()));
+        Add(services => new DefaultDurability(services.GetRequiredService<RedisDeployment>(), Options(services).Durability));
+        Add(services => new RecordTypes(Options(services).Records, Options(services).SerializerOptions));
+        Add(services => new ChannelTypes(Options(services).Channels, Options(services).SerializerOptions));
+        Add(services => new EventTypes(
+            Options(services).Events, Options(services).SerializerOptions, Options(services).StreamRetentionPeriod));
+        Add<IStorage>(Create<RedisStorage>);
+        Add<IRedisStore>(services => ActivatorUtilities.CreateInstance<RedisStore>(
+            services, Options(services).SerializerOptions, services.GetService<ILogger<RedisStore>>() ?? NullLogger<RedisStore>.Instance));
+        Add<IEventPublisher>(Create<EventPublisher>);
+        Add<IChannels>(Create<RedisChannels>);
+        Add(services => new ConsumerGroupService(services, Options(services).Handlers));
         Add<IRedisCommands>(Create<RedisCommands>);
         Add(_ => new ServerReadings());
-        return services.AddSingleton<IHostedService>(
-            provider => ActivatorUtilities.CreateInstance<ServerMonitor>(provider.Deployment(key), key is null ? [] : [key]));
+        Host(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
+        Host(services => ActivatorUtilities.CreateInstance<DurabilityRequirement>(
+            services, Options(services).Durability ?? Durability.Memory));
+        Host(services => services.GetRequiredService<ConsumerGroupService>());
+        Host(Create<StreamMaintenance>);
+        services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
+        return builder;
+
+        RedisCoordinationOptions Options(IServiceProvider provider)
+            => provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName);
+
+        void Host(Func<IServiceProvider, IHostedService> create) => services.AddSingleton(provider => create(provider.Deployment(key)));
 
         static T Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
             IServiceProvider provider)

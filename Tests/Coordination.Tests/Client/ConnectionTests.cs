@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Configuration;

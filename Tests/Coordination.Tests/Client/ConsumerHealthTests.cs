@@ -1,8 +1,8 @@
-using AspireRedis.Client;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Client;

@@ -7,6 +7,7 @@ using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Client;
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Client;
 using AspireRedis.Coordination.Switchover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;

@@ -1,6 +1,5 @@
 using System.Net;
 using System.Threading.RateLimiting;
-using AspireRedis.Client;
 using AspireRedis.Client.RateLimiting;
 using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.RateLimiting;
@@ -9,6 +8,7 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Client;
 

@@ -4,6 +4,7 @@ using System.Text.Json;
 using AspireRedis.Client;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests.Client;
 

@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

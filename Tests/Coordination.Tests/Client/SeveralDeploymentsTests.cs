@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Client;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
@@ -19,7 +18,9 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["ConnectionStrings:my_reports"] = own.ConnectionString;
-        builder.AddRedisCoordination().AddRedisCoordination("my-reports").AddRedisCoordination("my-reports");
+        builder.AddRedisCoordination();
+        builder.AddRedisCoordination("my-reports");
+        builder.AddRedisCoordination("my-reports");
         builder.Services.AddConsumerGroup<Numbered, Recorder>(topic, "g", connectionName: "my-reports");
         using var host = builder.Build();
         await host.StartAsync();
@@ -70,7 +71,7 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     [Fact]
     public void Consumer_group_on_an_unknown_deployment_is_refused()
     {
-        var services = new ServiceCollection().AddRedisCoordination();
+        var services = new ServiceCollection().AddRedisCoordinationCore().Services;
 
         var e = Assert.Throws<InvalidOperationException>(
             () => services.AddConsumerGroup<Numbered, Recorder>(Numbered.Topic("several"), "g", connectionName: "reports"));

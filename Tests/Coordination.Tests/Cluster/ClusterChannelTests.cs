@@ -16,11 +16,10 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
         // Other tests move only slots that belong to other primaries.
         var tag = Tags.Of(redis.Cluster, redis.Cluster.Topology.Primaries[1]);
         var slot = KeySlot.Of(tag);
-        var topic = Listener.Topic($"moving:{tag}", sharded: true);
+        var topic = new TestChannel(one.Deployment, $"moving:{tag}", sharded: true);
         var listener = new Listener();
-        var publisher = new ChannelPublisher(one.Deployment);
-        await using var subscription = await new ChannelSubscriber(other.Deployment).SubscribeAsync(topic, listener);
-        await publisher.PublishAsync(topic, new Said("before"));
+        await using var subscription = await new TestChannel(other.Deployment, $"moving:{tag}", sharded: true).SubscribeAsync(listener);
+        await topic.SendAsync(new Said("before"));
         await Eventually.TrueAsync(() => listener.Texts.Contains("before"), "the message is received before the move");
 
         // Moves the slot to another primary and back.
@@ -30,9 +29,11 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
             await redis.Cluster.MoveSlotAsync(slot, from, to);
             from = to;
             // Retries, because messages are lost if they are published before the subscriber has reconnected.
-            await Eventually.TrueAsync(async () => await publisher.PublishAsync(topic, new Said($"after {move}")) == 1,
-                $"the client is subscribed again after move {move}");
-            await Eventually.TrueAsync(() => listener.Texts.Contains($"after {move}"), $"the message is received after move {move}");
+            await Eventually.TrueAsync(async () =>
+            {
+                await topic.SendAsync(new Said($"after {move}"));
+                return listener.Texts.Contains($"after {move}");
+            }, $"the message is received after move {move}");
         }
 
         Assert.Equal(["before", "after 1", "after 2"], listener.Texts.Distinct());
@@ -49,13 +50,13 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var tag = Tags.Of(redis.Cluster, redis.Cluster.Topology.Primaries[1], number: 1);
         var (from, to) = (redis.Cluster.Topology.Primaries[1], redis.Cluster.Topology.Primaries[2]);
-        var topic = Listener.Topic($"moved:{tag}", sharded: true);
+        var topic = new TestChannel(client.Deployment, $"moved:{tag}", sharded: true);
         var listener = new Listener();
 
         await redis.Cluster.MoveSlotAsync(KeySlot.Of(tag), from, to);
-        await using var subscription = await new ChannelSubscriber(client.Deployment).SubscribeAsync(topic, listener);
+        await using var subscription = await topic.SubscribeAsync(listener);
 
-        await new ChannelPublisher(client.Deployment).PublishAsync(topic, new Said("here"));
+        await topic.SendAsync(new Said("here"));
         await Eventually.TrueAsync(() => listener.Texts.Contains("here"), "the message is received");
     }
 }

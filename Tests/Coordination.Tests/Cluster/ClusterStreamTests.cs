@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
@@ -119,11 +120,10 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
         {
             foreach (var isSharded in new[] { false, true })
             {
-                var topic = new ChannelTopic<Numbered>($"news:{tag}:{isSharded}", "numbered", NumberedJson.Default.Numbered, isSharded);
-                var heard = new Heard();
-                await using var subscription = await new ChannelSubscriber(other.Deployment).SubscribeAsync(topic, heard);
-                await new ChannelPublisher(one.Deployment).PublishAsync(topic, new Numbered(7));
-                await Eventually.TrueAsync(() => heard.Last == 7, $"the message is received (sharded: {isSharded})");
+                var (name, listener) = ($"news:{tag}:{isSharded}", new Listener());
+                await using var subscription = await new TestChannel(other.Deployment, name, isSharded).SubscribeAsync(listener);
+                await new TestChannel(one.Deployment, name, isSharded).SendAsync(new Said("news"));
+                await Eventually.TrueAsync(() => listener.Texts is ["news"], $"the message is received (sharded: {isSharded})");
             }
         }
     }
@@ -141,20 +141,5 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
             var effects = await client.Deployment.RunAsync(list, d => d.ListRangeAsync(list), repeatable: true);
             Assert.Equal(Enumerable.Range(0, count).Where(n => n % 10 == digit), effects.Select(v => (int)v));
         }
-    }
-
-    private sealed class Heard : IChannelHandler<Numbered>
-    {
-        private int _last;
-
-        public int Last => Volatile.Read(ref _last);
-
-        public Task HandleAsync(ChannelMessage<Numbered> message, CancellationToken cancellationToken)
-        {
-            Volatile.Write(ref _last, message.Value.Number);
-            return Task.CompletedTask;
-        }
-
-        public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }

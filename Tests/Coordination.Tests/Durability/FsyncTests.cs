@@ -59,7 +59,7 @@ public sealed class FsyncTests
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordination();
+        builder.Services.AddRedisCoordinationCore();
         builder.Services.RequireDurability(_ => durability);
         return builder.Build();
     }

@@ -14,7 +14,7 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
         using var telemetry = new Telemetry();
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordination();
+        builder.Services.AddRedisCoordinationCore();
         using var host = builder.Build();
         await host.StartAsync();
 

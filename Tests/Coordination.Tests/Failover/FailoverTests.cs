@@ -30,9 +30,9 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
         Assert.Equal(1, (int)await client.Database.StringGetAsync("failover:acknowledged"));
         await before.DisposeAsync();
 
-        var channel = Listener.Topic("failover");
+        var channel = new TestChannel(client.Deployment, "failover");
         var listener = new Listener();
-        await using var subscription = await new ChannelSubscriber(client.Deployment).SubscribeAsync(channel, listener);
+        await using var subscription = await channel.SubscribeAsync(listener);
 
         var primary = await redis.Redis.CurrentPrimaryAsync();
         redis.Redis[primary].Kill();
@@ -40,7 +40,7 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
 
         await Eventually.TrueAsync(() => listener.Gaps.Count > 0, "the subscription reports that messages may be missing", s_bound);
         // After the gap notification, the subscription must not miss any messages.
-        Assert.Equal(1, await new ChannelPublisher(client.Deployment).PublishAsync(channel, new Said("after")));
+        await channel.SendAsync(new Said("after"));
         await Eventually.TrueAsync(() => listener.Texts is ["after"], "the subscription receives new messages");
         await Eventually.HoldsAsync(() => writer.EvaluateAsync(s_count, ["failover:count"], [], Durability.Replica, default),
             "new durable writes are acknowledged", s_bound);

@@ -23,7 +23,7 @@ internal sealed class Instance(TestClient client, IHost host) : IAsyncDisposable
         var client = await TestClient.ConnectAsync(connectionString, leaseClock);
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(client.Deployment).AddSingleton<ILeaseProvider>(client.Leases)
-            .AddSingleton(clock ?? TimeProvider.System).AddRedisCoordination();
+            .AddSingleton(clock ?? TimeProvider.System).AddRedisCoordinationCore();
         add(builder.Services);
         var host = builder.Build();
         await host.StartAsync();

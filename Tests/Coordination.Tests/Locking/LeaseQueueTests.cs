@@ -450,6 +450,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
 
     private static Task NothingIsLeftAsync(TestClient client, string resource)
         => Eventually.TrueAsync(
-            async () => !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease) && !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Queue),
+            async () => !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease)
+                && !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Queue),
             "the lease is released and the queue is deleted");
 }

@@ -28,14 +28,12 @@ internal sealed class Listener(Func<Said, Task>? handle = null) : IChannelHandle
 
     public IReadOnlyList<ChannelGap> Gaps => [.. Heard.OfType<ChannelGap>()];
 
-    public static ChannelTopic<Said> Topic(string name, bool sharded = false) => new(name, "said", SaidJson.Default.Said, sharded);
-
-    public async Task HandleAsync(ChannelMessage<Said> message, CancellationToken cancellationToken)
+    public async Task HandleAsync(Said message, CancellationToken cancellationToken)
     {
-        Add(message.Value);
+        Add(message);
         if (handle is not null)
         {
-            await handle(message.Value);
+            await handle(message);
         }
     }
 

@@ -98,9 +98,9 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
             await client.Database.StreamAddAsync(topic.Key, "event_id", "event-3", "1-3");
             await group.CloseAsync();
         }
-        var confirmer = new EventConfirmer(group, writer);
+        var confirmer = new EventConfirmer(group, writer, null!);
 
-        var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, CancellationToken.None)));
+        var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, Durability.Replica, CancellationToken.None)));
 
         Assert.Equal([true, false, hasLast], results);
     }
@@ -120,7 +120,8 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var inFlight = new InFlightEntries(TimeProvider.System);
         var entry = Assert.Single(inFlight.Add(StreamEntryReply.From(lost), readFrom));
         await client.Database.KeyDeleteAsync(topic.Key);
-        var processor = new EventProcessor<Numbered>(group, topic, handler: null!, orderBy: null, new EventConfirmer(group, writer));
+        var processor = new EventProcessor(
+            group, [new(topic.EventType, topic.Decode, null, HandleAsync: null!)], null, new EventConfirmer(group, writer, null!));
         Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, CancellationToken.None));
 
         await client.Database.StreamAddAsync(topic.Key, lost[0].Values, lost[0].Id);
@@ -140,20 +141,21 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
+        await using var lease = await client.Leases.AcquireAsync("partition");
         var (topic, clock) = (Numbered.Topic("durable-paused"), new FakeTimeProvider());
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             clock, NullLogger.Instance)
-        { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", 1, "partition") };
+        { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", lease) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         await client.AppendNumbersAsync(topic.Key, 0, 2);
         var batch = new InFlightEntries(clock).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
-        var confirmer = new EventConfirmer(group, writer);
-        Assert.True(await confirmer.ConfirmAsync(batch[0], CancellationToken.None));
+        var confirmer = new EventConfirmer(group, writer, null!);
+        Assert.True(await confirmer.ConfirmAsync(batch[0], Durability.Replica, CancellationToken.None));
 
         clock.Advance(TimeSpan.FromSeconds(1));
-        await client.Database.HashSetAsync("paused-fence", "fence", 2);
+        await client.Database.HashSetAsync("paused-fence", "fence", lease.FencingToken + 1);
 
-        await Assert.ThrowsAsync<LeaseLostException>(() => confirmer.ConfirmAsync(batch[1], CancellationToken.None));
+        await Assert.ThrowsAsync<LeaseLostException>(() => confirmer.ConfirmAsync(batch[1], Durability.Replica, CancellationToken.None));
     }
 
     [Fact]
@@ -181,12 +183,12 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
         { Handlers = new SemaphoreSlim(1) };
-        var confirmer = new EventConfirmer(group, writer);
+        var confirmer = new EventConfirmer(group, writer, null!);
 
         var results = await Task.WhenAll(
-            confirmer.ConfirmAsync(Entry(id, "event-1"), CancellationToken.None),
-            confirmer.ConfirmAsync(Entry(id, "event-2"), CancellationToken.None),
-            confirmer.ConfirmAsync(Entry("1-1", "event-1"), CancellationToken.None));
+            confirmer.ConfirmAsync(Entry(id, "event-1"), Durability.Replica, CancellationToken.None),
+            confirmer.ConfirmAsync(Entry(id, "event-2"), Durability.Replica, CancellationToken.None),
+            confirmer.ConfirmAsync(Entry("1-1", "event-1"), Durability.Replica, CancellationToken.None));
 
         Assert.Equal([true, false, false], results);
 

@@ -93,7 +93,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         const int Dead = 1200;
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
-        await client.AppendNumbersAsync("head", 0, Busy + Dead);
+        await client.AppendNumbersAsync("head", 0, Busy + Dead + 1);
         await client.Database.ReadWithoutAcknowledgingAsync("head", "g", "busy", Busy);
         await client.Database.ReadWithoutAcknowledgingAsync("head", "g", "dead", Dead);
         var dead = await client.Database.StreamPendingMessagesAsync("head", "g", Dead, "dead");
@@ -102,6 +102,8 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("head"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromHours(1) });
 
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the successor has started, and handles the unread event");
+
         // Advances the clock to the next search for dead consumers' events.
         clock.Advance(TimeSpan.FromMinutes(20));
 
@@ -109,9 +111,9 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         {
             // Handlers wait for the acknowledgement. If the acknowledgement fails, it is retried after one second on this clock.
             clock.Advance(TimeSpan.FromSeconds(1));
-            return group.Received.Count >= Dead && await client.Database.PendingAsync("head", "g") == Busy;
+            return group.Received.Count > Dead && await client.Database.PendingAsync("head", "g") == Busy;
         }, "the successor handles its events, and only the busy consumer's event is pending");
-        Assert.Equal(Enumerable.Range(Busy, Dead), group.Received.Numbers());
+        Assert.Equal(Enumerable.Range(Busy, Dead + 1), group.Received.Numbers());
         Assert.Equal(Busy, await client.Database.PendingOfAsync("head", "g", "busy"));
     }
 

@@ -207,7 +207,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Services.AddRedisCoordination().RequirePartitions(topic);
+        builder.Services.AddRedisCoordinationCore().Services.RequirePartitions(topic);
         using var host = builder.Build();
         await host.StartAsync();
         await host.StopAsync();

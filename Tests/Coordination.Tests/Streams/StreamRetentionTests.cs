@@ -11,12 +11,22 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     private const int Block = 100;
 
     [Fact]
+    public async Task Stream_without_groups_is_trimmed_after_its_retention_period()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var trimmer = new StreamTrimmer(client.Deployment);
+        await client.AppendNumbersAsync("unread", 0, 1000);
+
+        Assert.Equal(0, await trimmer.TrimAsync("unread", TimeSpan.FromHours(1)));
+        await Eventually.TrueAsync(async () => await trimmer.TrimAsync("unread", TimeSpan.Zero) > 0, "entries are removed");
+    }
+
+    [Fact]
     public async Task Trimming_stops_at_the_slowest_group_and_at_the_oldest_pending_entry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var trimmer = new StreamTrimmer(client.Deployment);
         var ids = await client.Producer.AppendAsync(Numbered.Topic("trim"), Enumerable.Range(0, 2000).Select(n => new Numbered(n)));
-        Assert.Equal(0, await trimmer.TrimAsync("trim", TimeSpan.Zero));
 
         // The group "slow" has acknowledged its first 500 events. The group "quick" has acknowledged all but one of the 2000 events.
         await client.Database.ReadWithoutAcknowledgingAsync("trim", "slow", "c", 500);

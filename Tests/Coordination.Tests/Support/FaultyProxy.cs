@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -13,6 +14,7 @@ internal sealed class FaultyProxy : IDisposable
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource _closed = new();
     private readonly ConfigurationOptions _server;
+    private readonly ConcurrentQueue<TcpClient> _clients = new();
     private Fault? _fault;
 
     public FaultyProxy(string connectionString)
@@ -35,6 +37,15 @@ internal sealed class FaultyProxy : IDisposable
     /// <summary>Holds the next request that contains a text until <paramref name="until"/> completes.</summary>
     /// <returns>A task that completes when the request has reached the proxy.</returns>
     public Task Delay(string text, Task until) => Arm(new Fault(text, until, null));
+
+    /// <summary>Closes the clients' current connections. A delayed request still reaches the server afterwards.</summary>
+    public void DisconnectClients()
+    {
+        while (_clients.TryDequeue(out var client))
+        {
+            client.Dispose();
+        }
+    }
 
     public void Dispose()
     {
@@ -61,6 +72,7 @@ internal sealed class FaultyProxy : IDisposable
         using var server = new TcpClient { NoDelay = true };
         using var closing = client;
         client.NoDelay = true;
+        _clients.Enqueue(client);
         await server.Client.ConnectAsync(_server.EndPoints[0]);
         var toClient = client.GetStream();
         var toServer = _server.Ssl

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination.Tests.Cluster;
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
+using AspireRedis.Coordination.Tests.Transactions;
 using AspireRedis.Testing;
 
 // Runs the test cases on a cluster with three primaries, each with one replica.
@@ -53,3 +54,9 @@ public sealed class InboxTests(ClusterFixture redis) : InboxCases(redis);
 [Trait("Category", "Long")]
 [Collection(SharedClusterCollection.Name)]
 public sealed class DurableWriterTests(ClusterFixture redis) : DurableWriterCases(redis);
+
+[Collection(SharedClusterCollection.Name)]
+public sealed class TransactionTests(ClusterFixture redis) : TransactionCases(redis);
+
+[Collection(SharedClusterCollection.Name)]
+public sealed class HandlerTests(ClusterFixture redis) : HandlerCases(redis);

@@ -1,5 +1,6 @@
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
+using AspireRedis.Coordination.Tests.Transactions;
 using AspireRedis.Testing;
 using Pair = AspireRedis.Coordination.Tests.DurableWriterTests.Pair;
 
@@ -30,3 +31,7 @@ public sealed class ScheduledEventTests(RedisFixture redis) : ScheduledEventCase
 public sealed class InboxTests(RedisFixture redis) : InboxCases(redis), IClassFixture<RedisFixture>;
 
 public sealed class DurableWriterTests(Pair redis) : DurableWriterCases(redis), IClassFixture<Pair>;
+
+public sealed class TransactionTests(RedisFixture redis) : TransactionCases(redis), IClassFixture<RedisFixture>;
+
+public sealed class HandlerTests(RedisFixture redis) : HandlerCases(redis), IClassFixture<RedisFixture>;

@@ -1,5 +1,6 @@
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
+using AspireRedis.Coordination.Tests.Transactions;
 using AspireRedis.Testing;
 
 // Runs the test cases on a primary, two replicas and three Sentinels, which all classes share.
@@ -52,3 +53,11 @@ public sealed class InboxTests(SentinelFixture redis) : InboxCases(redis);
 [Trait("Category", "Long")]
 [Collection(SharedSentinelsCollection.Name)]
 public sealed class DurableWriterTests(SentinelFixture redis) : DurableWriterCases(redis);
+
+[Trait("Category", "Long")]
+[Collection(SharedSentinelsCollection.Name)]
+public sealed class TransactionTests(SentinelFixture redis) : TransactionCases(redis);
+
+[Trait("Category", "Long")]
+[Collection(SharedSentinelsCollection.Name)]
+public sealed class HandlerTests(SentinelFixture redis) : HandlerCases(redis);

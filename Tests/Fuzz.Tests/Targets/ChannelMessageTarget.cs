@@ -6,7 +6,7 @@ namespace AspireRedis.Fuzzing.Targets;
 /// <summary>Messages on a pub/sub channel. Any client with permission to publish can send any content.</summary>
 internal sealed partial class ChannelMessageTarget : IFuzzTarget
 {
-    private static readonly ChannelTopic<OrderChanged> s_topic = new("orders:changed", "order-changed", ChannelJson.Default.OrderChanged);
+    private static readonly ChannelType s_topic = new("order-changed", false, 1, ChannelJson.Default.OrderChanged);
 
     public string Name => "channel-message";
 
@@ -14,8 +14,8 @@ internal sealed partial class ChannelMessageTarget : IFuzzTarget
     {
         try
         {
-            var (message, _) = ChannelEnvelope.Read(s_topic, input);
-            var written = ChannelEnvelope.Write(s_topic, message.Value, message.MessageId, message.PublishedAt, null);
+            var (message, id, _) = ChannelEnvelope.Read(s_topic, input);
+            var written = ChannelEnvelope.Write(s_topic, message, id, null);
             FindingException.ThrowUnlessSame(message, ChannelEnvelope.Read(s_topic, written).Message);
         }
         catch (StreamDecodeException)

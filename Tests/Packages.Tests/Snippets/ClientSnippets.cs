@@ -1,6 +1,7 @@
 using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Hosting;
 using static AspireRedis.Packages.Tests.Snippets.EventSnippets;
 
 namespace AspireRedis.Packages.Tests.Snippets;

@@ -1,19 +1,11 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Builder;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
 /// <summary>Contains the example events in README.md and docs/streams.md.</summary>
 internal static partial class EventSnippets
 {
-    public static void Register(WebApplicationBuilder builder)
-    {
-        #region register
-        builder.Services.AddConsumerGroup<OrderPlaced, PaymentHandler>(OrderPlaced.Topic, "payments");
-        #endregion
-    }
-
     #region event
     internal sealed record OrderPlaced(string OrderId, string CustomerId, decimal Total)
     {

@@ -19,7 +19,7 @@ internal static class LeaseSnippets
     public static void DistributedLock(IHostApplicationBuilder builder)
     {
         #region distributed-lock
-        builder.Services.AddRedisCoordination();   // Reads ConnectionStrings:redis, for example localhost:6379.
+        builder.Services.AddRedisCoordinationCore();   // Reads ConnectionStrings:redis, for example localhost:6379.
         builder.Services.AddSingleton<IDistributedLockProvider, DistributedLockProvider>();
         #endregion
     }

@@ -1,11 +1,11 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Client;
 using AspireRedis.Client.RateLimiting;
 using AspireRedis.Coordination.RateLimiting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 

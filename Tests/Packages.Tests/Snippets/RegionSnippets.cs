@@ -1,7 +1,7 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;

@@ -17,7 +17,7 @@ internal static class JobCommand
         await using var deployment = await RedisDeployment.ConnectAsync(arguments[0]);
         var ahead = TimeSpan.FromSeconds(double.Parse(arguments[1], CultureInfo.InvariantCulture));
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddSingleton(deployment).AddSingleton<TimeProvider>(new SkewedClock(ahead)).AddRedisCoordination()
+        builder.Services.AddSingleton(deployment).AddSingleton<TimeProvider>(new SkewedClock(ahead)).AddRedisCoordinationCore().Services
             .AddRecurringJob<Job>("each-second", "* * * * * *", options: new()
             {
                 Missed = MissedOccurrences.RunAll, RetryDelay = TimeSpan.Zero, Lease = new() { Ttl = TimeSpan.FromSeconds(3) },

@@ -30,6 +30,41 @@ public static class CoordinationDiagnostics
     internal static Histogram<double> Duration(string name, string description)
         => Meter.CreateHistogram(name, "s", description, tags: null, s_durationBuckets);
 
+    /// <summary>Starts a span that does not become the current one. End it with <see cref="EndDetached"/>.</summary>
+    internal static Activity? StartDetached(string name, ActivityKind kind, Activity? parent, in TagList tags = default)
+    {
+        if (!ActivitySource.HasListeners())
+        {
+            return null;
+        }
+        var current = Activity.Current;
+        Activity.Current = null;
+        var span = ActivitySource.StartActivity(name, kind, parent?.Context ?? default, tags);
+        Activity.Current = current;
+        return span;
+    }
+
+    /// <summary>Ends a span without changing the current one.</summary>
+    internal static void EndDetached(this Activity? span)
+    {
+        if (span is not null)
+        {
+            var current = Activity.Current;
+            span.Dispose();
+            Activity.Current = current;
+        }
+    }
+
+    /// <summary>Passes the W3C fields <c>traceparent</c> and <c>tracestate</c> of a span to <paramref name="add"/>.</summary>
+    internal static void InjectTraceContext(this Activity? span, Action<string, string> add)
+        => DistributedContextPropagator.Current.Inject(span, add, static (add, name, text) =>
+        {
+            if (name is "traceparent" or "tracestate")
+            {
+                ((Action<string, string>)add!)(name, text);
+            }
+        });
+
     /// <summary>Records an exception on an activity, and marks the activity as failed.</summary>
     internal static void Fail(this Activity? activity, Exception exception)
     {

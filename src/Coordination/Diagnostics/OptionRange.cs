@@ -17,6 +17,16 @@ internal static class OptionRange
         TimeSpan value, TimeSpan min, TimeSpan? max = null, [CallerArgumentExpression(nameof(value))] string option = "")
         => Check(value, min, max ?? s_maxTime, option);
 
+    /// <exception cref="ArgumentOutOfRangeException">The value is not a member of its enumeration.</exception>
+    public static void CheckDefined<T>(T? value, [CallerArgumentExpression(nameof(value))] string option = "")
+        where T : struct, Enum
+    {
+        if (value is { } known && !Enum.IsDefined(known))
+        {
+            throw new ArgumentOutOfRangeException(option, value, $"{option} must be one of {string.Join(", ", Enum.GetNames<T>())}.");
+        }
+    }
+
     /// <exception cref="ArgumentOutOfRangeException">The value is out of range.</exception>
     public static void Check<T>(T value, T min, T max, [CallerArgumentExpression(nameof(value))] string option = "")
         where T : IComparable<T>

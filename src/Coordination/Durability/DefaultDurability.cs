@@ -41,17 +41,10 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
 
     private async Task CheckAsync(RedisPrimary primary)
     {
-        try
+        var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
+        if (NodeFields.OfInfo(info).Replicas.Any(replica => replica["state"] == "online"))
         {
-            var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).ConfigureAwait(false);
-            if (NodeFields.OfInfo(info).Replicas.Any(replica => replica["state"] == "online"))
-            {
-                _hasReplicas = true;
-            }
-        }
-        catch (RedisOutcomeUnknownException e)
-        {
-            throw new RedisUnavailableException(e.InnerException!);
+            _hasReplicas = true;
         }
     }
 }

@@ -57,6 +57,8 @@ public sealed class DurableWriter : IAsyncDisposable
 
     internal RedisDeployment Deployment => _deployment;
 
+    internal TimeSpan RetryTimeout => _options.RetryTimeout;
+
     /// <summary>Runs a script, and returns its result when the write has reached the requested level of durability.</summary>
     /// <param name="script">The script.</param>
     /// <param name="keys">The keys of the script. There must be at least one.</param>

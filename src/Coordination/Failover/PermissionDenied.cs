@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Failover;
 /// <summary>Explains which permission a Redis user lacks. When Redis refuses a script, its own error does not name the command.</summary>
 internal static partial class PermissionDenied
 {
-    private const string Page = "See docs/security.md.";
+    private const string SeeDocs = "See docs/security.md.";
 
     public static bool Is(Exception exception) => exception is RedisServerException { Kind: RedisErrorKind.NoPermission }
         // Permission errors inside a script have no error code. Redis 7.0 uses the first text; later versions and Valkey use the second.
@@ -19,7 +19,7 @@ internal static partial class PermissionDenied
     /// </summary>
     public static RedisServerException? Explain(Exception exception, string script, string text, string? key)
         => Is(exception) ? new RedisServerException(RedisErrorKind.NoPermission, CommandFlags.None,
-            $"NOPERM for the script '{script}', which calls {string.Join(' ', CommandsOf(text))}: {exception.Message} {Page}")
+            $"NOPERM for the script '{script}', which calls {string.Join(' ', CommandsOf(text))}: {exception.Message} {SeeDocs}")
             : exception is RedisServerException { Kind: var kind } && RedisFailure.Of(exception) == RedisFailureKind.Final
             ? new RedisServerException(kind, CommandFlags.None, $"{exception.Message} (script '{script}', first key '{key}')") : null;
 
@@ -31,7 +31,7 @@ internal static partial class PermissionDenied
     public static RedisServerException? Explain(Exception exception, string pattern)
         => Is(exception) ? new RedisServerException(RedisErrorKind.NoPermission, CommandFlags.None,
             $"NOPERM: to wait for a lease, the user needs access to the channels {pattern} and the command SUBSCRIBE "
-            + $"(ACL SETUSER NAME &{pattern} +subscribe +unsubscribe): {exception.Message} {Page}") : null;
+            + $"(ACL SETUSER NAME &{pattern} +subscribe +unsubscribe): {exception.Message} {SeeDocs}") : null;
 
     private static IEnumerable<string> CommandsOf(string script)
         => Calls().Matches(script)

@@ -61,6 +61,19 @@ public static class RedisFailure
     internal static bool ImpliesNotApplied(Exception exception)
         => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException;
 
+    /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
+    internal static async Task<T> AsReadAsync<T>(this Task<T> call)
+    {
+        try
+        {
+            return await call.ConfigureAwait(false);
+        }
+        catch (RedisOutcomeUnknownException e)
+        {
+            throw e.InnerException as RedisUnavailableException ?? new RedisUnavailableException(e.InnerException!);
+        }
+    }
+
     /// <summary>Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.</summary>
     internal static bool IsOnOtherNode(Exception exception) => exception switch
     {

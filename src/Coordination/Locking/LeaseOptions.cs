@@ -15,8 +15,8 @@ public sealed record LeaseOptions
     private static readonly TimeSpan s_endless = TimeSpan.FromDays(100_000);
 
     /// <summary>
-    /// Gets or sets the time after which the lease expires if it is not renewed. If the holder crashes, other clients have to wait until then. The
-    /// default is 10 s, and the allowed range is 100 ms to <see cref="MaxTtl"/>.
+    /// Gets or sets the time after which the lease expires if it is not renewed. If the holder crashes, other clients have to wait until
+    /// then. The default is 10 s, and the allowed range is 100 ms to <see cref="MaxTtl"/>.
     /// </summary>
     public TimeSpan Ttl { get; set; } = TimeSpan.FromSeconds(10);
 
@@ -51,9 +51,9 @@ public sealed record LeaseOptions
         => WaitTimeout is not { } timeout ? TimeSpan.Zero : timeout == Timeout.InfiniteTimeSpan ? s_endless : timeout;
 
     /// <summary>
-    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next waiter
-    /// gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. The default is 1 s, and
-    /// the allowed range is 10 ms to 1 minute.
+    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next
+    /// waiter gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. The default is 1
+    /// s, and the allowed range is 10 ms to 1 minute.
     /// </summary>
     public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 

@@ -47,8 +47,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
     {
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
-            LeaseKeys.Family(resource) is { } family ? $"lease acquire {family}" : "lease acquire", ActivityKind.Client);
+        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(SpanName(resource), ActivityKind.Client);
         if (!_hasBegun)
         {
             // Create the counters with the value 0. Otherwise, a dashboard that shows rates would miss the first event.
@@ -56,9 +55,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
             s_lost.Add(0, _kind);
             s_fenceRejections.Add(0, _kind);
         }
-        activity?.SetTag("db.system.name", "redis");
-        activity?.SetTag("redis.lock.kind", kind);
-        activity?.SetTag("redis.lock.resource", resource);
+        Describe(activity, resource);
         var start = clock.GetTimestamp();
         var outcome = "failed";
         try
@@ -80,11 +77,17 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         }
         finally
         {
-            activity?.SetTag("redis.lock.outcome", outcome);
-            var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
-            s_acquisitions.Add(1, _kind, tag);
-            s_wait.Record(clock.GetElapsedTime(start).TotalSeconds, _kind, tag);
+            Record(activity, outcome, clock.GetElapsedTime(start));
         }
+    }
+
+    /// <summary>Reports a caller that waits for a lock inside its own process, behind a caller that is using it.</summary>
+    public Wait BeginWait(string resource, Activity? parent)
+    {
+        var activity = parent is null ? null : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);
+        Describe(activity, resource);
+        WaitStarted(activity, null);
+        return new Wait(this, activity, Stopwatch.GetTimestamp());
     }
 
     public void WaitStarted(Activity? activity, int? position)
@@ -120,5 +123,29 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         Activity.Current?.AddEvent(new ActivityEvent("lease.fence_rejection"));
         Logger.LogWarning("A write under the lease {Resource} was rejected because its fencing token {FencingToken} is stale.",
             lease.Resource, lease.FencingToken);
+    }
+
+    private static string SpanName(string resource) => LeaseKeys.Family(resource) is { } family ? $"lease acquire {family}" : "lease acquire";
+
+    private void Describe(Activity? activity, string resource)
+        => activity?.SetTag("db.system.name", "redis").SetTag("redis.lock.kind", kind).SetTag("redis.lock.resource", resource);
+
+    private void Record(Activity? activity, string outcome, TimeSpan waited)
+    {
+        activity?.SetTag("redis.lock.outcome", outcome);
+        var tag = new KeyValuePair<string, object?>("redis.lock.outcome", outcome);
+        s_acquisitions.Add(1, _kind, tag);
+        s_wait.Record(waited.TotalSeconds, _kind, tag);
+    }
+
+    /// <summary>A wait that <see cref="BeginWait"/> has started.</summary>
+    public readonly struct Wait(LeaseTelemetry telemetry, Activity? activity, long start)
+    {
+        public void End(string outcome)
+        {
+            telemetry.WaitEnded();
+            telemetry.Record(activity, outcome, Stopwatch.GetElapsedTime(start));
+            activity.EndDetached();
+        }
     }
 }

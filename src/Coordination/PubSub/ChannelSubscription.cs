@@ -11,35 +11,22 @@ namespace AspireRedis.Coordination;
 /// <summary>
 /// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the buffer.
 /// </summary>
-public abstract class ChannelSubscription : IAsyncDisposable
-{
-    private protected ChannelSubscription()
-    {
-    }
-
-    /// <summary>Ends the subscription. Waits up to 5 s for a running handler to end.</summary>
-    public abstract ValueTask DisposeAsync();
-}
-
-/// <inheritdoc/>
 /// <param name="connect">A function that returns the connection to the node that has the channel.</param>
 /// <param name="whenMoved">
 /// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel never moves.
 /// </param>
 /// <param name="topic">The channel.</param>
 /// <param name="handler">The message handler.</param>
-/// <param name="options">The options.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
-    Func<IConnectionMultiplexer> connect, Func<Task>? whenMoved, ChannelTopic<T> topic, IChannelHandler<T> handler,
-    ChannelSubscriptionOptions options, ILogger logger)
-    : ChannelSubscription
+    Func<IConnectionMultiplexer> connect, Func<Task>? whenMoved, ChannelType topic, IChannelHandler<T> handler, ILogger logger)
+    : IAsyncDisposable
     where T : class
 {
     private static readonly TimeSpan s_endBound = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_again = TimeSpan.FromMilliseconds(50);
 
-    private readonly ChannelBuffer _buffer = new(options.Capacity);
+    private readonly ChannelBuffer _buffer = new(topic.Capacity);
     private readonly CancellationTokenSource _ending = new();
     private IConnectionMultiplexer? _connection;
     private SubscriptionWatch? _watch;
@@ -73,7 +60,7 @@ internal sealed class ChannelSubscription<T>(
         _following = whenMoved is null ? Task.CompletedTask : Background.Run(() => FollowAsync(whenMoved));
     }
 
-    public override async ValueTask DisposeAsync()
+    public async ValueTask DisposeAsync()
     {
         if (_ending.IsCancellationRequested)
         {
@@ -172,11 +159,12 @@ internal sealed class ChannelSubscription<T>(
     [SuppressMessage("Design", "CA1031", Justification = "A failure must not stop later messages.")]
     private async Task HandleAsync(RedisValue payload)
     {
-        ChannelMessage<T> message;
+        object message;
+        string id;
         ActivityContext publisher;
         try
         {
-            (message, publisher) = ChannelEnvelope.Read(topic, payload);
+            (message, id, publisher) = ChannelEnvelope.Read(topic, payload);
         }
         catch (StreamDecodeException e)
         {
@@ -184,10 +172,10 @@ internal sealed class ChannelSubscription<T>(
             logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", topic.Name, e.Message);
             return;
         }
-        using var activity = StartActivity(message, publisher);
+        using var activity = StartActivity(id, publisher);
         try
         {
-            await handler.HandleAsync(message, _ending.Token).ConfigureAwait(false);
+            await handler.HandleAsync((T)message, _ending.Token).ConfigureAwait(false);
             ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "handled"));
         }
         catch (OperationCanceledException) when (_ending.IsCancellationRequested)
@@ -199,11 +187,11 @@ internal sealed class ChannelSubscription<T>(
             activity.Fail(e);
             ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "failed"));
             logger.LogWarning(e, "The handler of channel {Channel} failed to handle message {MessageId}. The message will not be delivered again.", topic.Name,
-                message.MessageId);
+                id);
         }
     }
 
-    private Activity? StartActivity(ChannelMessage<T> message, ActivityContext publisher)
+    private Activity? StartActivity(string id, ActivityContext publisher)
     {
         if (!CoordinationDiagnostics.ActivitySource.HasListeners())
         {
@@ -216,7 +204,7 @@ internal sealed class ChannelSubscription<T>(
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", topic.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
         activity?.SetTag("messaging.destination.name", topic.Name);
-        activity?.SetTag("messaging.message.id", message.MessageId);
+        activity?.SetTag("messaging.message.id", id);
         return activity;
     }
 

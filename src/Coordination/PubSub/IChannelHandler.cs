@@ -4,31 +4,22 @@ namespace AspireRedis.Coordination;
 /// Handles the messages of a channel, one at a time. If a handler throws an exception, it is logged, and the next message is handled.
 /// </summary>
 /// <typeparam name="T">The message type.</typeparam>
-public interface IChannelHandler<T>
+public interface IChannelHandler<in T>
     where T : class
 {
     /// <summary>Handles a message. If this method fails, the message is not delivered again.</summary>
     /// <param name="message">The message.</param>
     /// <param name="cancellationToken">A token that is cancelled when the subscription ends.</param>
-    Task HandleAsync(ChannelMessage<T> message, CancellationToken cancellationToken);
+    Task HandleAsync(T message, CancellationToken cancellationToken);
 
     /// <summary>
     /// Handles a gap, where messages may have been lost. Read the current state again, because the lost messages may have announced
-    /// changes.
+    /// changes. The default implementation does nothing.
     /// </summary>
     /// <param name="gap">The gap.</param>
     /// <param name="cancellationToken">A token that is cancelled when the subscription ends.</param>
-    Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken);
+    Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken) => Task.CompletedTask;
 }
-
-/// <summary>A message from a channel.</summary>
-/// <typeparam name="T">The message type.</typeparam>
-/// <param name="Topic">The channel.</param>
-/// <param name="MessageId">The id of the message, a version 7 UUID.</param>
-/// <param name="PublishedAt">The time of publication, by the publisher's clock.</param>
-/// <param name="Value">The message itself.</param>
-public sealed record ChannelMessage<T>(ChannelTopic<T> Topic, string MessageId, DateTimeOffset PublishedAt, T Value)
-    where T : class;
 
 /// <summary>Specifies why messages may have been lost.</summary>
 public enum ChannelGapReason

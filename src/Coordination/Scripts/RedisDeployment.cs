@@ -66,6 +66,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         _follower = follower;
         Connecting = connecting;
+        _primary!.Starting = Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout));
     }
 
     private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)

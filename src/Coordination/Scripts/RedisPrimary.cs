@@ -38,6 +38,9 @@ internal sealed class RedisPrimary(
     // Cached, because every command reads it.
     private StrongBox<IPrimarySource?>? _source;
 
+    /// <summary>Gets or sets the task that calls wait for while the first connection is being opened.</summary>
+    public Task Starting { get; set; } = Task.CompletedTask;
+
     /// <summary>Gets the shared connection. Do not send blocking commands through it.</summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
     public IConnectionMultiplexer Connection
@@ -342,7 +345,8 @@ internal sealed class RedisPrimary(
     private ValueTask<IDatabase> GetDatabaseAsync(PrimaryRoute? route, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        return route?.Gate is { } gate ? GetDatabaseAsync(gate, cancellationToken) : new ValueTask<IDatabase>(GetDatabase());
+        return (Starting.IsCompleted ? route?.Gate : Starting) is { } gate ? GetDatabaseAsync(gate, cancellationToken)
+            : new ValueTask<IDatabase>(GetDatabase());
     }
 
     private async ValueTask<IDatabase> GetDatabaseAsync(Task gate, CancellationToken cancellationToken)

@@ -1,8 +1,10 @@
 using System.Buffers;
+using System.Collections.ObjectModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using StackExchange.Redis;
 
@@ -19,8 +21,7 @@ namespace AspireRedis.Coordination;
 /// Immutable and safe for concurrent use.
 /// </para>
 /// </remarks>
-internal sealed class EventEncoding<T>
-    where T : class
+internal sealed class EventEncoding
 {
     /// <summary>
     /// The maximum number of readable fields. Scripts can append only about 4,000 fields, so further properties go to
@@ -44,13 +45,13 @@ internal sealed class EventEncoding<T>
     private static Utf8JsonWriter? t_writer;
 
     private readonly string _eventType;
-    private readonly JsonTypeInfo<T> _json;
+    private readonly JsonTypeInfo _json;
     private readonly Property[] _properties;
 
     /// <exception cref="ArgumentException">
     /// The JSON contract describes an array, or a property has the name of a metadata field.
     /// </exception>
-    public EventEncoding(string eventType, JsonTypeInfo<T> json)
+    public EventEncoding(string eventType, JsonTypeInfo json)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(eventType);
         ArgumentNullException.ThrowIfNull(json);
@@ -79,7 +80,7 @@ internal sealed class EventEncoding<T>
 
     /// <summary>Adds alternating names and values to <paramref name="fields"/>.</summary>
     /// <exception cref="InvalidOperationException">The event is not written as a JSON object.</exception>
-    public void Encode(T value, List<RedisValue> fields)
+    public void Encode(object value, List<RedisValue> fields)
     {
         var (buffer, writer) = Rent();
         JsonSerializer.Serialize(writer, value, _json);
@@ -119,7 +120,7 @@ internal sealed class EventEncoding<T>
     }
 
     /// <exception cref="StreamDecodeException">The fields do not contain a valid event.</exception>
-    public T Decode(NameValueEntry[] fields)
+    public object Decode(NameValueEntry[] fields)
     {
         try
         {
@@ -271,10 +272,13 @@ internal static class StreamFields
     /// <summary>W3C trace state of the producer.</summary>
     public const string TraceState = "tracestate";
 
+    /// <summary>The headers of the event, as a JSON object.</summary>
+    private const string Headers = "event_headers";
+
     /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
     private const string OnlyFor = "only_for_group";
 
-    /// <summary>A JSON object with the properties that <see cref="EventEncoding{T}"/> cannot store as readable fields.</summary>
+    /// <summary>A JSON object with the properties that <see cref="EventEncoding"/> cannot store as readable fields.</summary>
     private const string Json = "event_json";
 
     /// <summary>
@@ -292,7 +296,9 @@ internal static class StreamFields
     internal static readonly RedisValue RawTraceState = Raw(TraceState);
     internal static readonly RedisValue RawOnlyFor = Raw(OnlyFor);
     internal static readonly RedisValue RawJson = Raw(Json);
+    internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
     private static readonly RedisValue s_rawPacked = Raw(Packed);
+    private static readonly RedisValue s_rawHeaders = Raw(Headers);
 
     internal static void AddMetadata(List<RedisValue> fields, string eventId, string eventType, int schemaVersion, DateTimeOffset at)
         => fields.AddRange(
@@ -303,8 +309,30 @@ internal static class StreamFields
             RawOccurredAt, at.UtcDateTime.ToString("O", CultureInfo.InvariantCulture),
         ]);
 
+    internal static void AddHeaders(List<RedisValue> fields, IReadOnlyDictionary<string, string>? headers)
+    {
+        if (headers is { Count: > 0 })
+        {
+            fields.AddRange([s_rawHeaders, JsonSerializer.SerializeToUtf8Bytes(headers, HeadersJson.Default.Headers)]);
+        }
+    }
+
+    /// <exception cref="StreamDecodeException">The headers are not a JSON object of strings.</exception>
+    internal static IReadOnlyDictionary<string, string> HeadersOf(NameValueEntry[] fields)
+    {
+        try
+        {
+            return Find(fields, s_rawHeaders) is { IsNull: false } json
+                ? JsonSerializer.Deserialize((byte[])json!, HeadersJson.Default.Headers) ?? NoHeaders : NoHeaders;
+        }
+        catch (JsonException e)
+        {
+            throw new StreamDecodeException($"the headers cannot be read: {e.Message}");
+        }
+    }
+
     internal static bool IsMetadata(string name)
-        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or OnlyFor or Json or Packed;
+        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or Headers or OnlyFor or Json or Packed;
 
     internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);
 
@@ -368,6 +396,9 @@ internal static class StreamFields
             ? DateTimeOffset.FromUnixTimeMilliseconds((long)ms)
             : DateTimeOffset.UnixEpoch;
 }
+
+[JsonSerializable(typeof(IReadOnlyDictionary<string, string>), TypeInfoPropertyName = "Headers")]
+internal sealed partial class HeadersJson : JsonSerializerContext;
 
 /// <summary>Ids of stream entries: <c>MILLISECONDS-SEQUENCE</c>.</summary>
 internal static class StreamEntryId

@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Streams.Consuming.EventProcessor"/>. The gauges report the
-/// latest sample of each group that this process runs or monitors.
+/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Streams.Consuming.EventProcessor"/>. The gauges report
+/// the latest sample of each group that this process runs or monitors.
 /// </summary>
 internal static class StreamMetrics
 {
@@ -73,6 +73,20 @@ internal static class StreamMetrics
             tags.Add("messaging.destination.partition.id", number.ToString(CultureInfo.InvariantCulture));
         }
         return tags;
+    }
+
+    /// <summary>Starts the span of an event that is being published. It does not become the current span.</summary>
+    public static Activity? StartSend(StreamPart part, string eventId)
+    {
+        if (!CoordinationDiagnostics.ActivitySource.HasListeners())
+        {
+            return null;
+        }
+        var tags = Tags(part);
+        tags.Add("messaging.operation.type", "send");
+        tags.Add("messaging.operation.name", "XADD");
+        tags.Add("messaging.message.id", eventId);
+        return CoordinationDiagnostics.StartDetached($"send {part.Topic}", ActivityKind.Producer, Activity.Current, tags);
     }
 
     /// <summary>

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Removes old entries that every consumer group has handled.</summary>
 /// <remarks>
 /// <para>
-/// Entries that a group has not acknowledged yet are kept, regardless of their age. A stream without groups is not trimmed. An unused group
+/// Entries that a group has not acknowledged yet are kept, regardless of their age. An unused group
 /// prevents trimming until you delete it with <see cref="StreamGroups.DeleteAsync"/>.
 /// </para>
 /// <para>

@@ -18,7 +18,7 @@ namespace AspireRedis.Coordination;
 public sealed class StreamTopic<T>
     where T : class
 {
-    private readonly EventEncoding<T> _encoding;
+    private readonly EventEncoding _encoding;
     private readonly Dictionary<int, Func<NameValueEntry[], T>> _earlier;
     private readonly Func<T, string?>? _keyOf;
 
@@ -35,13 +35,13 @@ public sealed class StreamTopic<T>
     /// as <c>event_id</c>.
     /// </exception>
     public StreamTopic(string key, string eventType, int schemaVersion, JsonTypeInfo<T> json)
-        : this(StreamPart.Whole(key), eventType, schemaVersion, new EventEncoding<T>(eventType, json), [], null, null)
+        : this(StreamPart.Whole(key), eventType, schemaVersion, new EventEncoding(eventType, json), [], null, null)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(key);
         ArgumentOutOfRangeException.ThrowIfLessThan(schemaVersion, 1);
     }
 
-    private StreamTopic(StreamPart part, string eventType, int schemaVersion, EventEncoding<T> encoding,
+    private StreamTopic(StreamPart part, string eventType, int schemaVersion, EventEncoding encoding,
         Dictionary<int, Func<NameValueEntry[], T>> earlier, StreamPartitions? partitions, Func<T, string?>? keyOf)
     {
         Part = part;
@@ -194,7 +194,7 @@ public sealed class StreamTopic<T>
         var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
         if (version == SchemaVersion)
         {
-            return _encoding.Decode(fields);
+            return (T)_encoding.Decode(fields);
         }
         var isNumber = version.TryParse(out int number);
         return isNumber && _earlier.TryGetValue(number, out var decode)
@@ -243,6 +243,9 @@ internal static class StreamKeys
     /// <summary>The key that exists if the group has already handled the event.</summary>
     public static string InboxOf(string stream, string group, string eventId)
         => $"{stream}:inbox:{Escape(group)}:{Escape(eventId)}";
+
+    /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
+    public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
 
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";

@@ -3,7 +3,6 @@
 --@include server-ms
 if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end
 local groups = redis.call('XINFO', 'GROUPS', KEYS[1])
-if #groups == 0 then return 0 end
 local bound = string.format('%.0f-0', math.max(0, server_ms() - ARGV[1]))
 for _, group in ipairs(groups) do
   local info = fields_of(group)

@@ -190,7 +190,13 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
 
     public NameValueEntry[] Fields { get; set; } = delivered.Fields;
 
-    public long DeliveryCount { get; private set; } = delivered.DeliveryCount;
+    public DeliveryCount Count { get; set; } = new(delivered.DeliveryCount);
+
+    /// <summary>Gets or sets the reason for which the group has given up; null if it has not, or if another process gave up.</summary>
+    public string? GiveUpReason { get; set; }
+
+    /// <summary>Gets or sets whether a transaction has failed in a way that may still have acknowledged the entry.</summary>
+    public bool MayBeAcknowledged { get; set; }
 
     /// <summary>Gets or sets the time when the entry's idle time in Redis was last zero, as a timestamp of the clock.</summary>
     public long TouchedAt { get; set; } = touchedAt;
@@ -249,7 +255,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
         // Retried entries come through the shared connection, which may lead to a different server.
         VerifiedBy = null;
         Fields = reply.Fields;
-        DeliveryCount = reply.DeliveryCount;
+        Count = new(reply.DeliveryCount);
         TouchedAt = touchedAt;
         HasStarted = false;
     }

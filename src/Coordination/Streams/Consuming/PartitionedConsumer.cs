@@ -18,19 +18,17 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </para>
 /// </remarks>
 /// <param name="deployment">The deployment that has the topic.</param>
-/// <param name="topic">The key of the topic.</param>
-/// <param name="partitions">The partitions of the topic.</param>
+/// <param name="stream">The stream.</param>
 /// <param name="options">
 /// The options of the group. <see cref="ConsumerGroupOptions.MinIdle"/> is the TTL of the partition leases.
 /// </param>
 /// <param name="consumer">The name of the consumer.</param>
-/// <param name="records">The service that checks the number of partitions.</param>
 /// <param name="consumeAsync">A function that consumes one partition until its token is cancelled.</param>
 /// <param name="clock">The clock for the leases and the membership.</param>
 /// <param name="logger">The logger for partitions that this instance takes over or loses.</param>
 internal sealed class PartitionedConsumer(
-    RedisDeployment deployment, string topic, StreamPartitions partitions, ConsumerGroupOptions options, string consumer,
-    PartitionRecords records, Func<int, PartitionFence, CancellationToken, Task> consumeAsync, TimeProvider clock, ILogger logger)
+    RedisDeployment deployment, EventStream stream, ConsumerGroupOptions options, string consumer,
+    Func<int, PartitionFence, CancellationToken, Task> consumeAsync, TimeProvider clock, ILogger logger)
 {
     private static readonly TimeSpan s_leaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
@@ -55,16 +53,15 @@ internal sealed class PartitionedConsumer(
                 try
                 {
                     // A standby region does not consume events.
-                    await deployment.PrimaryOf(topic).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                    await records.CompareAsync(topic, partitions, stopping).ConfigureAwait(false);
+                    await deployment.PrimaryOf(stream.Name).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
                     AssignPartitions(await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false), leases);
                     logThrottle.Reset();
                 }
-                catch (Exception e) when (e is not StreamPartitionsException && !stopping.IsCancellationRequested)
+                catch (Exception e) when (!stopping.IsCancellationRequested)
                 {
                     // The instance keeps its partitions as long as it can renew their leases.
                     logger.Log(logThrottle.GetLogLevel(e), e,
-                        "Group {Group} of {Stream} could not determine its partitions and will retry.", options.Group, topic);
+                        "Group {Group} of {Stream} could not determine its partitions and will retry.", options.Group, stream.Name);
                 }
                 await WaitAsync(stopping).ConfigureAwait(false);
             }
@@ -87,8 +84,8 @@ internal sealed class PartitionedConsumer(
 
     /// <summary>Renews or ends the membership of this instance. Returns the numbers of its partitions.</summary>
     private async Task<int[]> RenewMembershipAsync(bool leaving, CancellationToken cancellationToken)
-        => (int[])(await deployment.EvaluateAsync(s_divide, [StreamKeys.MembersOf(topic, options.Group)],
-            [_instance, consumer, partitions.Count, (long)options.MinIdle.TotalMilliseconds, leaving], cancellationToken)
+        => (int[])(await deployment.EvaluateAsync(s_divide, [StreamKeys.MembersOf(stream.Name, options.Group)],
+            [_instance, consumer, stream.Parts.Count, (long)options.MinIdle.TotalMilliseconds, leaving], cancellationToken)
                 .ConfigureAwait(false))!;
 
     /// <summary>Starts consuming partitions that are new in this instance's share, and stops those that are no longer part of it.</summary>
@@ -129,21 +126,20 @@ internal sealed class PartitionedConsumer(
     /// </summary>
     private async Task ConsumePartitionAsync(int number, RedisLeaseProvider leases, CancellationToken end)
     {
-        var tag = partitions.TagOf(number);
-        var tags = StreamMetrics.Tags(StreamPart.Whole(topic), options.Group);
+        var tag = stream.Layout.Tags[number];
+        var tags = StreamMetrics.Tags(StreamPart.Whole(stream.Name), options.Group);
         while (!end.IsCancellationRequested)
         {
             try
             {
-                var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(topic, options.Group, tag), _lease, end)
+                var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(stream.Name, options.Group, tag), _lease, end)
                     .ConfigureAwait(false);
                 await using var leaseScope = lease.ConfigureAwait(false);
-                var fence = new PartitionFence(
-                    StreamKeys.FenceOf($"{topic}:{tag}", options.Group), lease.FencingToken, lease.Resource);
+                var fence = new PartitionFence(StreamKeys.FenceOf(stream.Parts[number].Key, options.Group), lease);
                 var losing = lease.LostToken.Register(fence.Lose);
                 await using var losingScope = losing.ConfigureAwait(false);
                 using var stopping = CancellationTokenSource.CreateLinkedTokenSource(end, fence.Lost);
-                logger.LogInformation("Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, topic);
+                logger.LogInformation("Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, stream.Name);
                 StreamMetrics.Partitions.Add(1, tags);
                 try
                 {
@@ -155,7 +151,7 @@ internal sealed class PartitionedConsumer(
                 }
                 if (fence.Lost.IsCancellationRequested)
                 {
-                    logger.LogWarning("Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, topic);
+                    logger.LogWarning("Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, stream.Name);
                 }
                 if (fence.WasRefused)
                 {
@@ -170,7 +166,7 @@ internal sealed class PartitionedConsumer(
             catch (Exception e)
             {
                 logger.LogDebug(e, "Group {Group} could not consume partition {Partition} of {Stream} and will retry.",
-                    options.Group, number, topic);
+                    options.Group, number, stream.Name);
                 await Task.Delay(s_pause, clock, end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
@@ -186,7 +182,7 @@ internal sealed class PartitionedConsumer(
         catch (Exception e)
         {
             logger.LogDebug(e, "Could not leave group {Group} of {Stream}. The other instances notice this after the minimum idle time.",
-                options.Group, topic);
+                options.Group, stream.Name);
         }
     }
 
@@ -202,23 +198,27 @@ internal sealed class PartitionedConsumer(
 /// rejects late scripts from the former owner.
 /// </remarks>
 /// <param name="key">The key of the hash that stores the highest token, in the same cluster slot as the partition.</param>
-/// <param name="token">The fencing token of the lease.</param>
-/// <param name="resource">The name of the lease.</param>
+/// <param name="lease">The lease of the partition.</param>
 [SuppressMessage("Design", "CA1001:Types that own disposable fields should be disposable",
     Justification = "A source without a timer or a wait handle has nothing to dispose, and others hold its token.")]
-internal sealed class PartitionFence(string key, long token, string resource)
+internal sealed class PartitionFence(string key, ILease lease)
 {
     private readonly CancellationTokenSource _lost = new();
 
     public string Key => key;
 
-    public long Token => token;
+    public ILease Lease => lease;
+
+    public long Token => lease.FencingToken;
 
     /// <summary>Gets a token that is cancelled when the lease is lost or another instance has taken over the partition.</summary>
     public CancellationToken Lost => _lost.Token;
 
     /// <summary>Gets whether Redis has rejected a script because another instance has taken over the partition.</summary>
     public bool WasRefused { get; private set; }
+
+    /// <summary>Gets a value indicating whether this instance no longer owns the partition.</summary>
+    public bool IsLost => WasRefused || !lease.IsHeld;
 
     /// <summary>Cancels <see cref="Lost"/>.</summary>
     public void Lose() => _ = _lost.CancelAsync();
@@ -240,9 +240,7 @@ internal sealed class PartitionFence(string key, long token, string resource)
         {
             fence.WasRefused = true;
             fence.Lose();
-            throw new LeaseLostException(fence.Resource);
+            throw new LeaseLostException(fence.Lease.Resource);
         }
     }
-
-    private string Resource => resource;
 }

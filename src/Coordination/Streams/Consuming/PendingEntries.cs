@@ -169,7 +169,7 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     {
         // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
         var longest = Math.Min(group.Options.MaxRetryDelay.TotalMilliseconds,
-            group.Options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(entry.DeliveryCount - 1, 60)));
+            group.Options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(entry.Count.Attempt - 1, 60)));
         return Add(entry, TimeSpan.FromMilliseconds(longest * (1 - (Random.Shared.NextDouble() / 2))));
     }
 
@@ -265,7 +265,7 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
             }
             // Other instances cannot have claimed the entry so soon. A client outside the group must have acknowledged it or deleted the
             // consumer.
-            else if (dropped.Contains(entry.Id) && group.Clock.GetElapsedTime(entry.RetryAt) < group.Precedence)
+            else if (dropped.Contains(entry.Id) && !entry.MayBeAcknowledged && group.Clock.GetElapsedTime(entry.RetryAt) < group.Precedence)
             {
                 StreamMetrics.Dropped.Add(1, group.Tags);
                 group.Logger.LogError(

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// Consumes one stream for a group. Entries pass from the <see cref="GroupReader"/> through the <see cref="Dispatcher"/>, the
 /// <see cref="EventProcessor"/> and the handler to the <see cref="Acknowledger"/>.
 /// </summary>
-internal sealed class StreamConsumer(GroupContext group, EventProcessor processor, PartitionRecords records)
+internal sealed class StreamConsumer(GroupContext group, EventProcessor processor)
 {
     // The maximum time to send the last acknowledgements and to release unstarted entries at shutdown.
     private static readonly TimeSpan s_closing = TimeSpan.FromSeconds(2);
@@ -20,8 +20,7 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
     public async Task RunAsync(CancellationToken stopping)
     {
         StreamMetrics.Begin(group.Tags);
-        // The reader can also end by itself, if the partition is lost or the topic has different partitions. The other tasks must then end
-        // too.
+        // The reader can also end by itself, if the partition is lost. The other tasks must then end too.
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         stopping = ending.Token;
         var inFlight = new InFlightEntries(group.Clock);
@@ -29,7 +28,7 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var retries = new RetrySchedule(group, inFlight, stopping);
         var dispatcher = new Dispatcher(group, inFlight, processor, acknowledger, retries);
         var pending = new PendingEntries(group, inFlight, dispatcher);
-        var reader = new GroupReader(group, inFlight, dispatcher, pending, records);
+        var reader = new GroupReader(group, inFlight, dispatcher, pending);
         // Without partitions, several instances read the stream, so their consumer names must be unique.
         var presence = group.Fence is null ? new ConsumerPresence(group) : null;
 
@@ -133,7 +132,7 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
 
 /// <summary>Reads new entries on its own connection, and reconnects after a failure.</summary>
 internal sealed class GroupReader(
-    GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher, PendingEntries pending, PartitionRecords records)
+    GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher, PendingEntries pending)
 {
     // The reply timeout for reads that do not block, and for requests to end a blocked read.
     private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(3);
@@ -178,7 +177,7 @@ internal sealed class GroupReader(
             {
                 return;
             }
-            catch (Exception e) when (e is not StreamPartitionsException)
+            catch (Exception e)
             {
                 group.Primary.ReportFailure(e);
                 pause = TimeSpan.FromMilliseconds(Math.Clamp(2 * pause.TotalMilliseconds, 100, 1000));
@@ -209,11 +208,6 @@ internal sealed class GroupReader(
         {
             await new StreamGroups(group.Deployment).CreateAsync(group.Stream, group.Options.Group, _startAt, cancellationToken)
                 .ConfigureAwait(false);
-        }
-        catch (RedisServerException e) when (group.Fence is null)
-        {
-            await records.ThrowIfPartitionedAsync(group.Stream, e, cancellationToken).ConfigureAwait(false);
-            throw;
         }
         // If the group is missing later, it was deleted, perhaps together with its stream. The new group then starts at the beginning, so
         // that it does not miss any events.

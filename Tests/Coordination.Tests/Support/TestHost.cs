@@ -1,0 +1,58 @@
+using AspireRedis.Testing;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Support;
+
+/// <summary>One instance of an application, set up as a user would set it up.</summary>
+internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
+{
+    public IRedisStore Store => Get<IRedisStore>();
+
+    public IEventPublisher Events => Get<IEventPublisher>();
+
+    public ILeaseProvider Leases => Get<ILeaseProvider>();
+
+    /// <summary>Gets direct access to Redis. In a cluster, each command goes to the shard of its key.</summary>
+    public IDatabase Database => Get<RedisDeployment>() is var deployment && deployment.IsCluster ? RoutedDatabase.Of(deployment)
+        : deployment.Database;
+
+    public LogLines Log => log;
+
+    public static async Task<TestHost> StartAsync(string connectionString, Action<RedisCoordinationBuilder>? configure = null)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var log = new LogLines();
+        builder.Logging.AddProvider(log);
+        // On a busy machine, commands and replicas can take longer than the default timeouts.
+        builder.Configuration.AddInMemoryCollection([new("ConnectionStrings:redis", $"asyncTimeout=15000,{connectionString}")]);
+        builder.ConfigureContainer(new DefaultServiceProviderFactory(new() { ValidateScopes = true }));
+        var redis = builder.AddRedisCoordination();
+        builder.Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = Eventually.DefaultBound);
+        configure?.Invoke(redis);
+        var host = builder.Build();
+        try
+        {
+            await host.StartAsync();
+            return new TestHost(host, log);
+        }
+        catch
+        {
+            await ((IAsyncDisposable)host).DisposeAsync();
+            throw;
+        }
+    }
+
+    public T Get<T>()
+        where T : notnull
+        => host.Services.GetRequiredService<T>();
+
+    public async ValueTask DisposeAsync()
+    {
+        await host.StopAsync();
+        await ((IAsyncDisposable)host).DisposeAsync();
+    }
+}

@@ -1,0 +1,288 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Coordination.Tests.Transactions;
+
+/// <summary>Tests event handlers and their transactions on every topology.</summary>
+public abstract class HandlerCases(IRedisFixture redis)
+{
+    private readonly string _name = $"h{Guid.NewGuid():N}";
+
+    private string Stream => $"events:{_name}:{{default}}";
+
+    [Fact]
+    public async Task Each_delivery_has_its_own_scope_and_its_headers()
+    {
+        ConcurrentBag<(Handler Handler, EventContext Context)> seen = [];
+        await using var host = await StartAsync(new Script((handler, _, context) =>
+        {
+            seen.Add((handler, context));
+            return Task.CompletedTask;
+        }));
+
+        await host.Store.WriteAsync(tx => Enumerable.Range(0, 8).ToList().ForEach(
+            i => tx.Publish(new Credited("a"), new Dictionary<string, string> { ["tenant"] = $"{i}" })));
+
+        await UntilHandledAsync(host, () => seen.Count == 8);
+        Assert.Equal(8, seen.Select(delivery => delivery.Handler).Distinct().Count(handler => handler.IsDisposed));
+        Assert.Equal("01234567", string.Concat(seen.Select(delivery => delivery.Context.Headers["tenant"]).Order()));
+    }
+
+    [Fact]
+    public async Task Transactions_of_a_handler_commit_once_and_repeat_their_results()
+    {
+        var partitions = new Partitions("accounts", 4);
+        ConcurrentQueue<(long, long, long)> results = [];
+        await using var host = await StartAsync(new Script(async (handler, _, context) =>
+        {
+            var first = await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 1));
+            FailIn(1);
+            var second = await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
+            await handler.Events.PublishAsync(new Audited("in another partition"));
+            FailIn(2);
+            results.Enqueue((first, second, await handler.Store.TransactAsync(tx => tx.CreditAsync("b", 100))));
+            FailIn(3);
+
+            void FailIn(int delivery) => ArgumentOutOfRangeException.ThrowIfEqual(context.DeliveryCount, delivery);
+        }), partitions);
+
+        await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
+        await Eventually.TrueAsync(() => results.Count == 2, "the fourth delivery succeeds");
+        await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
+        await Eventually.TrueAsync(() => results.Count == 4, "the duplicate is handled");
+
+        Assert.All(results, result => Assert.Equal((1, 11, 100), result));
+        Assert.Equal((11, 100), (await host.Store.BalanceAsync("a"), await host.Store.BalanceAsync("b")));
+        Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}-audited:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Retry_may_take_another_path_to_the_same_record()
+    {
+        var hasEnded = false;
+        await using var host = await StartAsync(new Script(async (handler, _, context) =>
+        {
+            if (context.DeliveryCount is 1 or 4)
+            {
+                await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 1));
+            }
+            if (context.DeliveryCount > 1)
+            {
+                await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
+            }
+            hasEnded = context.DeliveryCount == 4 ? true : throw new FormatException();
+        }));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await UntilHandledAsync(host, () => hasEnded);
+        Assert.Equal(11, await host.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task One_function_commits_once_for_each_step_name()
+    {
+        var hasEnded = false;
+        await using var host = await StartAsync(new Script(async (handler, _, context) =>
+        {
+            var amount = context.DeliveryCount == 1 ? 1 : 10;
+            await handler.Store.TransactAsync(tx => tx.CreditAsync("a", amount), new TransactionOptions { Step = $"{amount}" });
+            hasEnded = context.DeliveryCount == 3 ? true : throw new FormatException();
+        }));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await UntilHandledAsync(host, () => hasEnded);
+        Assert.Equal(11, await host.Store.BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(true, 0)]
+    [InlineData(false, 1)]
+    public async Task Commit_acknowledges_the_event_only_if_nothing_can_follow_it(bool isLastStep, int pendingAfterCommit)
+    {
+        var (hasReturned, hasCommitted, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource(), new TaskCompletionSource());
+        await using var host = await StartAsync(new Script((handler, _, _) =>
+        {
+            (handler.Disposing, handler.MayEnd) = (hasCommitted, mayEnd.Task);
+            var transaction = handler.Store.TransactAsync(async tx =>
+            {
+                await hasReturned.Task;
+                await tx.CreditAsync("a");
+            });
+            return isLastStep ? transaction : Task.WhenAll(transaction, Task.CompletedTask);
+        }));
+        await host.Events.PublishAsync(new Credited("a"));
+        await Eventually.TrueAsync(() => host.Get<Script>().Returns == 1, "the handler has returned its task");
+
+        hasReturned.SetResult();
+        await hasCommitted.Task;
+
+        Assert.Equal((1, pendingAfterCommit), (await host.Store.BalanceAsync("a"), await host.Database.PendingAsync(Stream, "g")));
+        mayEnd.SetResult();
+    }
+
+    [Fact]
+    public async Task Timers_with_one_key_have_an_effect_each_and_can_be_replaced_or_cancelled()
+    {
+        await using var host = await StartAsync(new Script(
+            (handler, credited, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a", credited.Amount))));
+        await host.Events.ScheduleAsync(new Credited("a", 1000), TimeSpan.FromHours(1), "reminder");
+        await host.Store.WriteAsync(tx =>
+        {
+            tx.Schedule(new Credited("a", 100), TimeSpan.Zero, "cancelled");
+            tx.CancelScheduled<Credited>("cancelled");
+        });
+
+        for (var round = 1; round <= 3; round++)
+        {
+            await host.Events.ScheduleAsync(new Credited("a"), TimeSpan.FromMilliseconds(10), "reminder");
+            await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == round, $"reminder {round} has its effect");
+        }
+
+        Assert.Equal(0, await host.Database.KeyExistsAsync([$"{Stream}:schedule", $"{Stream}:scheduled"]));
+    }
+
+    [Fact]
+    public async Task Give_up_handler_takes_effect_once_before_the_event_becomes_a_dead_letter()
+    {
+        var (deliveries, giveUps) = (0, 0);
+        await using var host = await StartAsync(new Script((_, _, _) => throw new FormatException($"delivery {++deliveries}"))
+        {
+            GiveUp = async handler =>
+            {
+                await handler.Store.TransactAsync(tx => tx.CreditAsync("refund"));
+                ArgumentOutOfRangeException.ThrowIfLessThan(++giveUps, 3);
+            },
+        });
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        var letter = Assert.Single((await host.Get<DeadLetters>().ListAsync(Stream)).Items);
+        Assert.Equal((5, 3, 5, 1), (deliveries, giveUps, letter.Deliveries, await host.Store.BalanceAsync("refund")));
+        Assert.EndsWith("delivery 5", letter.Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Give_up_handler_that_always_fails_does_not_keep_the_event_for_ever()
+    {
+        await using var host = await StartAsync(new Script((_, _, _) => throw new PermanentFailureException("no seat"))
+        {
+            GiveUp = _ => throw new FormatException("no refund"),
+        });
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        Assert.Matches("no seat.*no refund", Assert.Single((await host.Get<DeadLetters>().ListAsync(Stream)).Items).Reason);
+    }
+
+    [Fact]
+    public async Task Two_event_types_share_a_stream_and_an_old_instance_leaves_the_new_type()
+    {
+        ConcurrentQueue<string> handled = [];
+        var script = new Script((_, _, context) => Task.Run(() => handled.Enqueue($"{context.Group} credited")))
+        {
+            Audit = context => handled.Enqueue($"{context.Group} audited"),
+        };
+        await (await StartAsync(script, more: app => Shared(app).AddHandler<Audited, Handler>("g"))).DisposeAsync();
+        await using (var old = await StartAsync(script, more: app => Shared(app).AddHandler<Credited, Handler>("credits")))
+        {
+            await old.Events.PublishAsync(new Audited("new"));
+            await old.Events.PublishAsync(new Credited("a"));
+            await Eventually.TrueAsync(async () => handled.Count == 2 && await old.Database.PendingAsync(Stream, "credits") == 0,
+                "the group without a handler for the new type skips it");
+        }
+
+        await using var upgraded = await StartAsync(
+            script, more: app => Shared(app).AddHandler<Audited, Handler>("g", group => group.MinIdle = TimeSpan.FromMilliseconds(300)));
+
+        await UntilHandledAsync(upgraded, () => handled.Count == 3);
+        Assert.Equal(["credits credited", "g audited", "g credited"], handled.Order());
+
+        RedisCoordinationBuilder Shared(RedisCoordinationBuilder app) => app
+            .ConfigureEvent<Credited>(events => events.Stream = $"events:{_name}")
+            .ConfigureEvent<Audited>(events => events.Stream = $"events:{_name}");
+    }
+
+    [Fact]
+    public async Task Result_that_cannot_be_restored_fails_before_the_commit()
+    {
+        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync<IComparable>(
+            async tx => await tx.CreditAsync("a"))));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        Assert.Contains("cannot be restored", (await host.Get<DeadLetters>().ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Host_with_wrong_registrations_does_not_start()
+    {
+        var script = new Script((_, _, _) => Task.CompletedTask);
+        await (await StartAsync(script)).DisposeAsync();
+
+        await Assert.ThrowsAsync<PartitionException>(() => StartAsync(script, new Partitions("accounts", 2)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(script, more: app => app.AddHandler<Credited, Handler>("g")));
+    }
+
+    private Task UntilHandledAsync(TestHost host, Func<bool> condition)
+        => Eventually.TrueAsync(async () => condition() && await host.Database.PendingAsync(Stream, "g") == 0, "all events are handled");
+
+    private Task<TestHost> StartAsync(Script script, Partitions? partitions = null, Action<RedisCoordinationBuilder>? more = null)
+        => TestHost.StartAsync(redis.ConnectionString, app =>
+        {
+            app.Named(_name, partitions).Services.AddSingleton(script);
+            app.AddHandler<Credited, Handler>("g", group => (group.RetryDelay, group.MaxDeliveries) = (TimeSpan.FromMilliseconds(5), 5));
+            more?.Invoke(app);
+        });
+
+    /// <summary>The behaviour of the <see cref="Handler"/> in one test.</summary>
+    private sealed record Script(Func<Handler, Credited, EventContext, Task> Handle)
+    {
+        public Func<Handler, Task> GiveUp { get; init; } = _ => Task.CompletedTask;
+
+        public Action<EventContext>? Audit { get; init; }
+
+        public int Returns { get; set; }
+    }
+
+    private sealed class Handler(Script script, IRedisStore store, IEventPublisher events)
+        : IEventHandler<Credited>, IEventHandler<Audited>, IGiveUpHandler<Credited>, IAsyncDisposable
+    {
+        public IRedisStore Store => store;
+
+        public IEventPublisher Events => events;
+
+        public TaskCompletionSource? Disposing { get; set; }
+
+        public Task MayEnd { get; set; } = Task.CompletedTask;
+
+        public bool IsDisposed { get; private set; }
+
+        public Task HandleAsync(Credited message, EventContext context, CancellationToken cancellationToken)
+        {
+            var task = script.Handle(this, message, context);
+            script.Returns++;
+            return task;
+        }
+
+        public Task HandleAsync(Audited message, EventContext context, CancellationToken cancellationToken)
+            => Task.Run(() => script.Audit!(context), cancellationToken);
+
+        public Task HandleGiveUpAsync(Credited message, EventContext context, string reason, CancellationToken cancellationToken)
+            => script.GiveUp(this);
+
+        public async ValueTask DisposeAsync()
+        {
+            Disposing?.SetResult();
+            await MayEnd;
+            IsDisposed = true;
+        }
+    }
+}

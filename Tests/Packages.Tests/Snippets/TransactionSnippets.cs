@@ -1,0 +1,65 @@
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Packages.Tests.Snippets;
+
+/// <summary>Contains the code from docs/transactions.md.</summary>
+internal static class TransactionSnippets
+{
+    #region transfer
+    public sealed record Account(decimal Balance);
+    public sealed record MoneySent(string From, string To, decimal Amount);
+
+    public sealed class Bank(IRedisStore store)
+    {
+        public Task<bool> TransferAsync(string from, string to, decimal amount) => store.TransactAsync(async tx =>
+        {
+            if (await tx.GetAsync<Account>(from) is not { } source || source.Balance < amount)
+            {
+                return false;
+            }
+            tx.Set(from, new Account(source.Balance - amount));
+            tx.Set(to, new Account((await tx.GetAsync<Account>(to))?.Balance + amount ?? amount));
+            tx.Publish(new MoneySent(from, to, amount));
+            return true;
+        });
+    }
+    #endregion
+
+    public static async Task UseAsync(IRedisStore store, ILeaseProvider leases, WebApplicationBuilder builder, WebApplication app)
+    {
+        #region index
+        await store.WriteAsync(tx =>
+        {
+            tx.Set("ann", new Account(100));
+            tx.AddToIndex<Account>("by-balance", "ann", score: 100);
+        });
+        var page = await store.ListAsync<Account>("by-balance", count: 20, descending: true);
+        var next = page.Next is null ? null : await store.ListAsync<Account>("by-balance", page.Next, 20, descending: true);
+        #endregion
+
+        #region locks
+        await using var audit = await leases.AcquireAsync("lock:accounts");
+        var corrected = await ComputeBalanceAsync(audit.LostToken);
+        await store.WriteAsync(tx => tx.Set("ann", corrected), new() { Leases = [audit] });   // Throws if the lease was lost.
+
+        // Elsewhere: this transaction waits while an audit holds the lock.
+        await store.WriteAsync(tx => tx.Delete<Account>("bob"), new() { Locks = ["lock:accounts"] });
+        #endregion
+
+        #region idempotency
+        app.MapPost("/transfers", (MoneySent transfer, Bank bank) => bank.TransferAsync(transfer.From, transfer.To, transfer.Amount))
+            .RequireIdempotencyKey();
+        #endregion
+
+        #region settings
+        var accounts = new Partitions("accounts", 16);
+        builder.AddRedisCoordination()
+            .ConfigureRecord<Account>(record => record.Partitions = accounts)
+            .ConfigureEvent<MoneySent>(sent => (sent.Partitions, sent.PartitionKey) = (accounts, money => money.From));
+        #endregion
+    }
+
+    private static Task<Account> ComputeBalanceAsync(CancellationToken token) => Task.FromCanceled<Account>(token);
+}

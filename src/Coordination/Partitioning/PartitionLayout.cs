@@ -1,0 +1,54 @@
+using AspireRedis.Coordination.Failover;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// The partitions of one stream or record type. Redis stores them too, because a process with other partitions would silently read and
+/// write other keys. Safe for concurrent use.
+/// </summary>
+/// <param name="name">The name of the stream or record type.</param>
+/// <param name="partitions">The partitions; null for the default partition.</param>
+internal sealed class PartitionLayout(string name, Partitions? partitions)
+{
+    // A failover or a restore can lose the stored value, so it is checked again after this time.
+    private const long RecheckMilliseconds = 60_000;
+
+    private static readonly RedisScript s_store = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
+
+    private readonly string _text = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
+    private long _validUntil;
+
+    /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
+    public IReadOnlyList<string> Tags { get; }
+        = partitions is null ? [HashTag.Default] : [.. Enumerable.Range(0, partitions.Count).Select(partitions.TagOf)];
+
+    public Partitions? Partitions => partitions;
+
+    public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
+
+    /// <summary>Compares the partitions with those in Redis.</summary>
+    /// <param name="deployment">The deployment.</param>
+    /// <param name="store">true to store the partitions if Redis has none yet.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="PartitionException">Redis has other partitions.</exception>
+    /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
+    public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
+        => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
+
+    private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
+    {
+        RedisKey key = $"{name}:partitions";
+        var stored = (string?)await deployment.EvaluateAsync(s_store, [key], store ? [_text] : [], cancellationToken).AsReadAsync()
+            .ConfigureAwait(false);
+        if (stored is not null && stored != _text)
+        {
+            throw new PartitionException($"'{name}' has {stored} in Redis, but this process uses {_text}. Configure the same partitions "
+                + "in every service. To change them, use a new name.");
+        }
+        if (stored is not null)
+        {
+            Volatile.Write(ref _validUntil, Environment.TickCount64 + RecheckMilliseconds);
+        }
+    }
+}

@@ -1,0 +1,24 @@
+using System.Text.Json;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Names the types of records, events and channel messages in Redis.</summary>
+internal static class TypeName
+{
+    /// <summary>Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.</summary>
+    /// <exception cref="InvalidOperationException">The configured name is invalid, or the type needs one.</exception>
+    public static string Of(Type type, string? configured)
+    {
+        if (configured is null && (type.IsGenericType || type.IsArray))
+        {
+            throw new InvalidOperationException($"The type {type} has no usable name. Use a record of your own, or configure its Name.");
+        }
+        var name = configured ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
+        return string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}')
+            ? throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.") : name;
+    }
+
+    /// <summary>Returns the exception for two types that would read each other's data.</summary>
+    public static InvalidOperationException Clash(string name, Type one, Type other)
+        => new($"The types {one} and {other} both have the name '{name}'. Configure another Name for one of them.");
+}

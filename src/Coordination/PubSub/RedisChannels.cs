@@ -1,0 +1,63 @@
+using System.Diagnostics;
+using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Failover;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Sends and receives channel messages through the shared connection.</summary>
+internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, ILogger<RedisChannels> logger) : IChannels
+{
+    public async Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        var type = types.Of(typeof(T));
+        var (payload, span) = type.Prepare(message, Activity.Current);
+        try
+        {
+            await deployment.RunAsync(SlotKeyOf(type), database => database.PublishAsync(type.Channel, payload, CommandFlags.DemandMaster),
+                repeatable: false, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            span.Fail(e);
+            throw;
+        }
+        finally
+        {
+            span.EndDetached();
+        }
+    }
+
+    public async Task<IAsyncDisposable> SubscribeAsync<T>(IChannelHandler<T> handler, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(handler);
+        var type = types.Of(typeof(T));
+        // In a cluster, messages in a sharded channel reach only the nodes of its shard. Other messages reach all nodes.
+        var subscription = type.IsSharded
+            ? new ChannelSubscription<T>(() => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
+                deployment.IsCluster ? () => deployment.SlotMapChanged : null, type, handler, logger)
+            : new ChannelSubscription<T>(() => deployment.Connection, whenMoved: null, type, handler, logger);
+        try
+        {
+            await subscription.BeginAsync().WaitAsync(RedisPrimary.RetryTimeout, cancellationToken).ConfigureAwait(false);
+            return subscription;
+        }
+        catch (Exception e)
+        {
+            await subscription.DisposeAsync().ConfigureAwait(false);
+            if (!cancellationToken.IsCancellationRequested && (e is TimeoutException || RedisFailure.Of(e) != RedisFailureKind.Final))
+            {
+                // The server may still confirm the subscription later. Such a subscription does no harm, because it has no handler.
+                throw new RedisUnavailableException(e);
+            }
+            throw;
+        }
+    }
+
+    // StackExchange.Redis adds the channel prefix, so the slot depends on the prefix too.
+    private RedisKey SlotKeyOf(ChannelType type) => deployment.ChannelPrefix + type.Channel;
+}

@@ -1,0 +1,88 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Builds the ACL rules for a Redis user. A service names only its own records, streams, locks and channels.</summary>
+/// <remarks>
+/// The rules always allow connecting, following a failover and waiting for replicas. They need Redis 7.0 or newer. Each feature gets a
+/// selector, so its commands apply only to its own keys. Immutable: each method returns a new instance, and throws an
+/// <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
+/// </remarks>
+public sealed class RedisAccessRules
+{
+    private const string Strings = "+type +exists +get +mget +getrange +set +del +pttl +pexpire";
+    private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
+    private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
+    private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
+    private const string Messages = "+subscribe +unsubscribe +publish";
+    private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers";
+    private const string Groups = "+xread +xreadgroup +xack +xclaim +xautoclaim +xsetid +xinfo|stream +xgroup|create +xgroup|delconsumer "
+        + "+xgroup|destroy";
+
+    // Redis checks each command in a script, so permission to run scripts grants nothing else.
+    private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +client|unblock +role +info "
+        + "+cluster|nodes +asking +time +wait +waitaof +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
+        + "(~commit:* ~fence:* +get +getrange +set +del)";
+
+    // The keys and channels that each list of commands applies to.
+    private readonly (string Commands, string Pattern)[] _grants = [];
+
+    /// <summary>Initializes rules that allow no keys of the application.</summary>
+    public RedisAccessRules()
+    {
+    }
+
+    private RedisAccessRules((string, string)[] grants) => _grants = grants;
+
+    /// <summary>Allows reading and changing records, and their indexes.</summary>
+    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordOptions.Name"/>.</param>
+    public RedisAccessRules Records(params string[] names)
+        => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
+
+    /// <summary>Allows publishing and scheduling events, and managing their dead letters.</summary>
+    /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
+    public RedisAccessRules Publishes(params string[] streams) => With(
+        $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams, stream => [$"~{stream}:*", $"&stream-schedule:{stream}:*"]);
+
+    /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="streams">The names of the streams.</param>
+    public RedisAccessRules Handles(string group, params string[] streams)
+        => Publishes(streams).With(Groups, streams, stream => [$"~{stream}:*"]).With(Strings, [group], name => [$"~handled:*:{name}:*"])
+            .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
+
+    /// <summary>Allows sending and receiving channel messages.</summary>
+    /// <param name="names">The names of the channels, including the <c>channelPrefix</c> of the connection string.</param>
+    public RedisAccessRules Channels(params string[] names)
+        => With($"{Messages} +ssubscribe +sunsubscribe +spublish", names, name => [$"&{name}", $"&{name}:*"]);
+
+    /// <summary>Allows acquiring leases, shared leases and semaphores.</summary>
+    /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>
+    public RedisAccessRules Locks(params string[] prefixes)
+        => With($"{Strings} {Hashes} {SortedSets} {Lists} {Messages}", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]);
+
+    /// <summary>Allows reading who holds locks and who waits for them.</summary>
+    /// <inheritdoc cref="Locks" path="/param"/>
+    public RedisAccessRules InspectsLocks(params string[] prefixes) => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
+
+    /// <summary>Allows running recurring jobs and leader services.</summary>
+    /// <param name="names">The names of the jobs and services.</param>
+    public RedisAccessRules Jobs(params string[] names) => Locks([.. names.SelectMany(name => new[] { $"job:{name}", $"leader:{name}" })]);
+
+    /// <summary>Allows all rate limits.</summary>
+    public RedisAccessRules RateLimits() => Locks("ratelimit:");
+
+    /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
+    public RedisAccessRules IdempotencyKeys()
+        => Records("idempotency-claim", "idempotency-answer").Locks("idempotency-lock:").With(Strings, ["request"], name => [$"~handled:*:{name}:*"]);
+
+    /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
+    public override string ToString() => string.Join(' ', _grants.Distinct().GroupBy(grant => grant.Commands, grant => grant.Pattern)
+        .Select(selector => $"({string.Join(' ', selector)} {selector.Key})").Prepend(Connection));
+
+    private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
+    {
+        ArgumentNullException.ThrowIfNull(names);
+        return Array.Exists(names, name => string.IsNullOrEmpty(name) || name.Any(c => char.IsWhiteSpace(c) || c is '(' or ')'))
+            ? throw new ArgumentException("A name in an ACL rule must not be empty, or contain a space or a parenthesis.", nameof(names))
+            : new([.. _grants, .. names.SelectMany(patternsOf).Select(pattern => (commands, pattern))]);
+    }
+}

@@ -1,0 +1,7 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>A part of a long list.</summary>
+/// <typeparam name="T">The type of the items.</typeparam>
+/// <param name="Items">The items.</param>
+/// <param name="Next">The cursor for the next page; null on the last page.</param>
+public sealed record Page<T>(IReadOnlyList<T> Items, string? Next);

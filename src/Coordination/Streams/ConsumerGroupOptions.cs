@@ -1,0 +1,134 @@
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The options of a consumer group. Unless stated otherwise, a duration can be up to 30 days long.</summary>
+public class ConsumerGroupOptions
+{
+    private const int MaxCount = 10_000;
+
+    /// <summary>Gets or sets the name of the group. Required. Each group receives every event, and its instances share the work.</summary>
+    public string Group { get; set; } = "";
+
+    /// <summary>
+    /// Gets or sets the name of this instance, which must be unique in the group. An instance that restarts with the same name immediately
+    /// continues with its unfinished entries. If null, which is the default, the name consists of the machine name, the process id and a
+    /// random number.
+    /// </summary>
+    public string? Consumer { get; set; }
+
+    /// <summary>
+    /// Gets or sets the position at which a new group starts to read. Default: the oldest entry in the stream.
+    /// <see cref="StartPosition.End"/> means the time when the host starts.
+    /// </summary>
+    public StartPosition StartAt { get; set; } = StartPosition.Beginning;
+
+    /// <summary>
+    /// Gets or sets the maximum number of entries per read. If entries are large, a read returns fewer of them, so that waiting entries use
+    /// only about 4 MB of memory. Default 100, at most 10,000.
+    /// </summary>
+    public int BatchSize { get; set; } = 100;
+
+    /// <summary>
+    /// Gets or sets how long the instance waits after a partial batch before it reads again. Events accumulate during this time, and larger
+    /// batches need less CPU time per event. The instance does not wait after a full batch or an empty read. Default zero, at most 1 min.
+    /// </summary>
+    public TimeSpan BatchDelay { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum number of handlers that run concurrently in this instance, across all partitions. Default 8, at most
+    /// 10,000.
+    /// </summary>
+    public int MaxConcurrency { get; set; } = 8;
+
+    /// <summary>
+    /// Gets or sets the maximum time that a read waits for new entries before it is repeated. New entries are returned immediately. Default
+    /// 5 s, at most 1 h.
+    /// </summary>
+    public TimeSpan BlockTimeout { get; set; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>
+    /// Gets or sets how long an instance can be unresponsive before other instances take over its entries or partitions. Handlers can run
+    /// longer, because a running instance regularly renews its claim. Default 15 s, at most 1 h.
+    /// </summary>
+    public TimeSpan MinIdle { get; set; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>
+    /// Gets or sets how long an entry with a newer schema version waits for an upgraded instance before it becomes a dead letter. This time
+    /// should be longer than a rolling upgrade. Deliveries during this time do not count towards <see cref="MaxDeliveries"/>. Default 1 h.
+    /// </summary>
+    public TimeSpan NewerVersionsWait { get; set; } = TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// Gets or sets the durability that an event must reach before it is handled. The default is null, which uses the default durability of
+    /// the deployment. With <see cref="Durability.Memory"/>, a failover can lose an event that was already handled.
+    /// </summary>
+    public Durability? Durability { get; set; }
+
+    /// <summary>
+    /// Gets or sets how long Redis remembers each transaction of a handler. Within this time, a retry, a requeued dead letter or another
+    /// event with the same id does not repeat the transaction. Each takes about 150 bytes and its result. Default 7 days, at most a year.
+    /// </summary>
+    public TimeSpan DeduplicationPeriod { get; set; } = TimeSpan.FromDays(7);
+
+    /// <summary>
+    /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. If some deliveries ended without an
+    /// exception, for example because the process crashed, the entry gets one last try. Default 10.
+    /// </summary>
+    public int MaxDeliveries { get; set; } = 10;
+
+    /// <summary>
+    /// Gets or sets the delay before the first retry of a failed entry. The delay doubles with each further retry, and is randomly
+    /// shortened by up to half. A retry delays only entries with the same ordering key. Default 1 s.
+    /// </summary>
+    public TimeSpan RetryDelay { get; set; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>Gets or sets the maximum delay before a retry. Default 5 min.</summary>
+    public TimeSpan MaxRetryDelay { get; set; } = TimeSpan.FromMinutes(5);
+
+    /// <summary>Gets or sets how long handlers can continue to run after the host has started to shut down. Default 10 s.</summary>
+    public TimeSpan DrainTimeout { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// Gets or sets the idle time after which a stopped instance's name is removed from the group. Names with unfinished entries are kept.
+    /// Default 1 h.
+    /// </summary>
+    public TimeSpan ForgetConsumersAfter { get; set; } = TimeSpan.FromHours(1);
+
+    /// <summary>
+    /// Gets or sets whether an entry is deleted as soon as every group has acknowledged it. The stream then works like a queue, and you
+    /// cannot replay its events. Default false.
+    /// </summary>
+    public bool DeleteHandled { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum number of entries that wait in memory for an earlier entry with the same ordering key. At this limit, or
+    /// when waiting entries take 2 MB, the instance stops reading. Each partition has its own limit. Default 1000.
+    /// </summary>
+    public int MaxWaitingInOrder { get; set; } = 1000;
+
+    internal void Validate()
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(Group);
+        if (Consumer is not null)
+        {
+            ArgumentException.ThrowIfNullOrWhiteSpace(Consumer);
+        }
+        OptionRange.Check(BatchSize, 1, MaxCount);
+        // Each handler needs a worker, and each partition has workers of its own.
+        OptionRange.Check(MaxConcurrency, 1, MaxCount);
+        OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
+        OptionRange.CheckDefined(Durability);
+        OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));
+        OptionRange.Check(MaxWaitingInOrder, 1, int.MaxValue);
+        OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));
+        OptionRange.CheckTime(BlockTimeout, TimeSpan.FromMilliseconds(10), OptionRange.MaxReplyTime);
+        // With partitions, this is also the TTL of their leases.
+        OptionRange.CheckTime(MinIdle, TimeSpan.FromMilliseconds(100), LeaseOptions.MaxTtl);
+        OptionRange.CheckTime(RetryDelay, TimeSpan.FromMilliseconds(1));
+        OptionRange.CheckTime(MaxRetryDelay, RetryDelay);
+        OptionRange.CheckTime(DrainTimeout, TimeSpan.Zero);
+        OptionRange.CheckTime(NewerVersionsWait, TimeSpan.Zero);
+        OptionRange.CheckTime(ForgetConsumersAfter, MinIdle);
+    }
+}

@@ -1,0 +1,23 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>
+/// Records in Redis which event types of a shared stream a group handles. During a rolling update, an old instance would otherwise skip the
+/// events for which only the new instances have a handler.
+/// </summary>
+internal sealed class HandledTypes(RedisDeployment deployment, string stream, string group, IEnumerable<string> eventNames)
+{
+    /// <summary>The interval at which each instance must call <see cref="AnnounceAsync"/>.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
+
+    public Task AnnounceAsync(CancellationToken cancellationToken) => Task.WhenAll(eventNames.Select(KeyOf).Select(
+        key => deployment.RunAsync(key, database => database.StringSetAsync(key, 1, 5 * Interval), repeatable: true, cancellationToken)));
+
+    /// <summary>Returns true if an instance of the group has recently had a handler for an event type.</summary>
+    public Task<bool> ContainsAsync(string eventName, CancellationToken cancellationToken) => deployment.RunAsync(
+        KeyOf(eventName), database => database.KeyExistsAsync(KeyOf(eventName), CommandFlags.DemandMaster), repeatable: true,
+        cancellationToken);
+
+    private RedisKey KeyOf(string eventName) => StreamKeys.HandlerOf(stream, group, eventName);
+}

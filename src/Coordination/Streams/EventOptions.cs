@@ -1,0 +1,86 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The settings of an event type. All are optional.</summary>
+/// <remarks>Publishers and handlers need the same name, stream and partitions.</remarks>
+public class EventOptions
+{
+    internal EventOptions()
+    {
+    }
+
+    /// <summary>
+    /// Gets or sets the name that is stored with each event. The default is the type's name in kebab case, such as <c>order-placed</c>.
+    /// </summary>
+    public string? Name { get; set; }
+
+    /// <summary>
+    /// Gets or sets the name of the stream. The default is <c>events:</c> followed by <see cref="Name"/>. Several event types can share a
+    /// stream; a consumer group then skips the types for which it has no handler.
+    /// </summary>
+    public string? Stream { get; set; }
+
+    /// <summary>
+    /// Gets or sets the schema version. The default is 1. Increase it when old handlers cannot read the new schema. They then leave the new
+    /// events to upgraded instances.
+    /// </summary>
+    public int Version { get; set; } = 1;
+
+    /// <summary>
+    /// Gets or sets the partitions of the stream, which require <see cref="EventOptions{T}.PartitionKey"/>. The default is null, which
+    /// means the default partition.
+    /// </summary>
+    public Partitions? Partitions { get; set; }
+
+    /// <summary>
+    /// Gets or sets how long the stream keeps events that every group has handled. The default is null, which means 7 days unless the
+    /// deployment has another default. <see cref="TimeSpan.MaxValue"/> keeps them for ever. Set it in the service that publishes.
+    /// </summary>
+    public TimeSpan? RetentionPeriod { get; set; }
+
+    /// <summary>Gets or sets how long dead letters are kept. The default is null, which keeps them until they are deleted.</summary>
+    public TimeSpan? DeadLetterRetentionPeriod { get; set; }
+
+    internal virtual Func<object, string?>? PartitionKeyOf => null;
+
+    internal virtual Func<object, string?>? OrderingKeyOf => null;
+
+    internal Dictionary<int, (Type Type, Func<object, object> Upcast)> Upcasts { get; } = [];
+}
+
+/// <inheritdoc/>
+/// <typeparam name="T">The event type.</typeparam>
+public sealed class EventOptions<T> : EventOptions
+    where T : class
+{
+    /// <summary>Gets or sets the function that returns the key, such as an order id, that selects an event's partition.</summary>
+    public Func<T, string>? PartitionKey { get; set; }
+
+    /// <summary>
+    /// Gets or sets the function that returns an event's ordering key. Events with the same key are handled one after another, even if one
+    /// must be retried. The default is null, which uses <see cref="PartitionKey"/>. Events without any key are handled in no fixed order.
+    /// </summary>
+    /// <remarks>
+    /// With two or more partitions, only one instance reads each partition, so the order holds for the whole group. Otherwise, each
+    /// instance orders only the events that it has read.
+    /// </remarks>
+    public Func<T, string?>? OrderingKey { get; set; }
+
+    internal override Func<object, string?>? PartitionKeyOf => PartitionKey is { } key ? value => key((T)value) : null;
+
+    internal override Func<object, string?>? OrderingKeyOf => OrderingKey is { } key ? value => key((T)value) : PartitionKeyOf;
+
+    /// <summary>Lets handlers read an earlier schema version, which stored events and old instances may still have.</summary>
+    /// <typeparam name="TEarlier">The type that describes the earlier schema.</typeparam>
+    /// <param name="version">The earlier version.</param>
+    /// <param name="upcast">Converts the event. If it throws, the event becomes a dead letter.</param>
+    /// <exception cref="ArgumentException">The version already has a conversion.</exception>
+    public void Upcast<TEarlier>(int version, Func<TEarlier, T> upcast)
+        where TEarlier : class
+    {
+        ArgumentNullException.ThrowIfNull(upcast);
+        if (!Upcasts.TryAdd(version, (typeof(TEarlier), earlier => upcast((TEarlier)earlier))))
+        {
+            throw new ArgumentException($"Version {version} of {typeof(T)} already has a conversion.", nameof(version));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>A stream with all its partitions. Safe for concurrent use.</summary>
+internal sealed class EventStream
+{
+    private volatile bool _isOwned;
+
+    public EventStream(string name, Partitions? partitions)
+    {
+        Name = name;
+        Layout = new PartitionLayout(name, partitions);
+        Parts = partitions is null ? [new StreamPart(HashTag.OrDefault(name), name, null)]
+            : [.. Layout.Tags.Select((tag, number) => new StreamPart($"{name}:{tag}", name, partitions.Count > 1 ? number : null))];
+    }
+
+    public string Name { get; }
+
+    public PartitionLayout Layout { get; }
+
+    /// <summary>Gets the partitions, ordered by number. Each is a stream in Redis.</summary>
+    public IReadOnlyList<StreamPart> Parts { get; init; }
+
+    /// <summary>Gets a value indicating whether the application has named the stream, which may then carry several event types.</summary>
+    public bool IsShared { get; init; }
+
+    public TimeSpan RetentionPeriod { get; init; }
+
+    public TimeSpan? DeadLetterRetentionPeriod { get; init; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether this process publishes to the stream or sets its retention. Only then does it trim the
+    /// stream. Otherwise, a consumer with the default retention would delete events that the publisher wants to keep.
+    /// </summary>
+    public bool IsOwned
+    {
+        get => _isOwned;
+        set => _isOwned = value;
+    }
+}

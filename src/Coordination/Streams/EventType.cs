@@ -1,0 +1,96 @@
+using System.Diagnostics;
+using System.Text.Json;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Converts the events of one type to stream entries and back. Immutable and safe for concurrent use.</summary>
+internal sealed class EventType
+{
+    private readonly EventEncoding _encoding;
+    private readonly Func<object, string?>? _partitionKeyOf;
+    private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier;
+
+    /// <exception cref="InvalidOperationException">An option is invalid.</exception>
+    public EventType(Type type, EventOptions options, EventStream stream, JsonSerializerOptions json)
+    {
+        (Type, Name, Version, Stream) = (type, TypeName.Of(type, options.Name), options.Version, stream);
+        (_partitionKeyOf, OrderingKeyOf) = (options.PartitionKeyOf, options.OrderingKeyOf);
+        if (options.Partitions is not null && _partitionKeyOf is null)
+        {
+            throw new InvalidOperationException($"The event {type} has Partitions, so it also needs a PartitionKey.");
+        }
+        if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
+        {
+            throw new InvalidOperationException($"The Version of the event {type} must be at least 1, and above each version in Upcast.");
+        }
+        _encoding = new EventEncoding(Name, json.GetTypeInfo(type));
+        _earlier = options.Upcasts.ToDictionary(
+            earlier => earlier.Key, earlier => (new EventEncoding(Name, json.GetTypeInfo(earlier.Value.Type)), earlier.Value.Upcast));
+    }
+
+    public Type Type { get; }
+
+    public string Name { get; }
+
+    public int Version { get; }
+
+    public EventStream Stream { get; }
+
+    /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>
+    public Func<object, string?>? OrderingKeyOf { get; }
+
+    /// <summary>Returns the partition key of an event; null if the stream has no partitions.</summary>
+    /// <exception cref="ArgumentException">The event's partition key is null.</exception>
+    public string? PartitionKeyOf(object value) => Stream.Layout.Partitions is null ? null
+        : _partitionKeyOf!(value) ?? throw new ArgumentException($"The PartitionKey of this {Type} is null.", nameof(value));
+
+    public StreamPart PartOf(string? partitionKey) => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+
+    /// <summary>Returns the alternating field names and values of an event's entry.</summary>
+    /// <param name="value">The event.</param>
+    /// <param name="eventId">The id of the event.</param>
+    /// <param name="occurredAt">The time when the event happened.</param>
+    /// <param name="headers">The headers; null if there are none.</param>
+    /// <param name="span">The span that becomes the parent of the handlers' spans; null if there is none.</param>
+    public RedisValue[] Encode(
+        object value, string eventId, DateTimeOffset occurredAt, IReadOnlyDictionary<string, string>? headers, Activity? span)
+    {
+        var fields = new List<RedisValue>(24);
+        StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
+        StreamFields.AddHeaders(fields, headers);
+        span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
+        _encoding.Encode(value, fields);
+        return [.. fields];
+    }
+
+    /// <exception cref="StreamDecodeException">The entry does not contain a valid event of this type.</exception>
+    public object Decode(NameValueEntry[] fields)
+    {
+        var version = StreamFields.Find(fields, StreamFields.RawSchemaVersion);
+        if (version == Version)
+        {
+            return _encoding.Decode(fields);
+        }
+        var isNumber = version.TryParse(out int number);
+        if (!isNumber || !_earlier.TryGetValue(number, out var earlier))
+        {
+            throw new StreamDecodeException(version.IsNull
+                ? $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it"
+                : $"unknown schema version '{version}' of '{Name}'")
+            {
+                IsNewerVersion = isNumber && number > Version,
+            };
+        }
+        var old = earlier.Encoding.Decode(fields);
+        try
+        {
+            return earlier.Upcast(old) ?? throw new InvalidOperationException("the function returned null");
+        }
+        catch (Exception e)
+        {
+            throw new StreamDecodeException($"'{Name}' of version {number} cannot be upcast: {e.Message}");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using System.Collections.Concurrent;
+using System.Text.Json;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The event types and streams that a process uses on one deployment. Safe for concurrent use.</summary>
+internal sealed class EventTypes
+{
+    private readonly Lock _lock = new();
+    private readonly ConcurrentDictionary<Type, EventType> _types = new();
+    private readonly ConcurrentDictionary<string, EventStream> _streams = new(StringComparer.Ordinal);
+    private readonly IReadOnlyDictionary<Type, EventOptions> _configured;
+    private readonly JsonSerializerOptions _json;
+    private readonly TimeSpan _retentionPeriod;
+
+    /// <exception cref="InvalidOperationException">The options of an event type are invalid.</exception>
+    public EventTypes(IReadOnlyDictionary<Type, EventOptions> configured, JsonSerializerOptions json, TimeSpan retentionPeriod)
+    {
+        (_configured, _json, _retentionPeriod) = (configured, json, retentionPeriod);
+        foreach (var type in configured.Keys)
+        {
+            Of(type);
+        }
+    }
+
+    /// <summary>Gets the streams that were configured or used so far.</summary>
+    public IEnumerable<EventStream> Streams => _streams.Values;
+
+    /// <summary>Returns the description of a type. A type without options belongs to its nearest base class that has some.</summary>
+    public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
+
+    private static string StreamNameOf(Type type, EventOptions options) => options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
+
+    private EventType Add(Type type)
+    {
+        lock (_lock)
+        {
+            var declared = type;
+            while (declared is not null && !_configured.ContainsKey(declared))
+            {
+                declared = declared.BaseType;
+            }
+            declared ??= type;
+            if (!_types.TryGetValue(declared, out var added))
+            {
+                var options = _configured.GetValueOrDefault(declared) ?? new EventOptions();
+                added = new EventType(declared, options, StreamOf(declared, options), _json);
+                if (_types.Values.FirstOrDefault(other => other.Stream == added.Stream && other.Name == added.Name) is { } other)
+                {
+                    throw TypeName.Clash(added.Name, other.Type, declared);
+                }
+            }
+            return _types[type] = _types[declared] = added;
+        }
+    }
+
+    private EventStream StreamOf(Type type, EventOptions options)
+    {
+        var name = StreamNameOf(type, options);
+        if (string.IsNullOrWhiteSpace(name) || (options.Partitions is not null && name.AsSpan().ContainsAny('{', '}')))
+        {
+            throw new InvalidOperationException($"The Stream of {type} must not be empty. With Partitions, it must not contain braces.");
+        }
+        if (options.RetentionPeriod < TimeSpan.Zero || options.DeadLetterRetentionPeriod < TimeSpan.Zero)
+        {
+            throw new InvalidOperationException($"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
+        }
+        var sharing = _configured.Where(other => StreamNameOf(other.Key, other.Value) == name).Select(other => other.Value).ToList();
+        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions)
+        {
+            IsShared = sharing.Exists(other => other.Stream is not null),
+            IsOwned = sharing.Exists(other => (other.RetentionPeriod ?? other.DeadLetterRetentionPeriod) is not null),
+            RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,
+            DeadLetterRetentionPeriod = sharing.Max(other => other.DeadLetterRetentionPeriod),
+        });
+        return stream.Layout.Partitions == options.Partitions ? stream
+            : throw new InvalidOperationException($"All event types in the stream '{name}' need the same Partitions, but {type} differs.");
+    }
+}

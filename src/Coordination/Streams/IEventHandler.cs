@@ -1,0 +1,66 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Handles the events of one type for a consumer group. Each delivery gets the handler from its own service scope.</summary>
+/// <typeparam name="T">The event type.</typeparam>
+/// <remarks>
+/// <para>
+/// An event is delivered again if the handler throws or its process crashes. The handler's transactions and published events still take
+/// effect only once. Everything outside Redis happens at least once, so pass <see cref="EventContext.EventId"/> to other systems as an
+/// idempotency key.
+/// </para>
+/// <para>If an event can never be handled, throw a <see cref="PermanentFailureException"/>.</para>
+/// </remarks>
+[SuppressMessage("Naming", "CA1711", Justification = "The usual term for this role. The rule reserves it for delegates.")]
+public interface IEventHandler<in T>
+    where T : class
+{
+    /// <summary>Handles one event. The event is acknowledged when the task succeeds.</summary>
+    /// <param name="message">The event.</param>
+    /// <param name="context">The id, the headers and the delivery count of the event.</param>
+    /// <param name="cancellationToken">
+    /// A token that is cancelled when the drain timeout of a stopping host expires, or when another instance takes over the partition.
+    /// </param>
+    Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken);
+}
+
+/// <summary>Lets an <see cref="IEventHandler{T}"/> react when its group gives up on an event, for example with a refund.</summary>
+/// <typeparam name="T">The event type.</typeparam>
+public interface IGiveUpHandler<in T>
+    where T : class
+{
+    /// <summary>Runs after the last delivery has failed, and before the event becomes a dead letter.</summary>
+    /// <remarks>
+    /// This method has the same guarantees as the handler, and gets as many attempts. The handler does not see the event again unless an
+    /// operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
+    /// </remarks>
+    /// <param name="message">The event.</param>
+    /// <param name="context">The id, the headers and the delivery count of the event.</param>
+    /// <param name="reason">The reason, as it will appear in the dead letter.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    Task HandleGiveUpAsync(T message, EventContext context, string reason, CancellationToken cancellationToken);
+}
+
+/// <summary>Describes the delivery of an event. Immutable.</summary>
+/// <param name="EventId">The id of the event, which is the same in every delivery.</param>
+public sealed record EventContext(string EventId)
+{
+    /// <summary>Gets the time when the event was published or, for a scheduled event, was due.</summary>
+    public DateTimeOffset OccurredAt { get; init; }
+
+    /// <summary>Gets the number of deliveries so far, including this one.</summary>
+    public long DeliveryCount { get; init; } = 1;
+
+    /// <summary>Gets the headers that the publisher has set.</summary>
+    public IReadOnlyDictionary<string, string> Headers { get; init; } = StreamFields.NoHeaders;
+
+    /// <summary>Gets the name of the consumer group.</summary>
+    public string Group { get; init; } = "";
+
+    /// <summary>Gets the Redis key of the stream or partition that the event was read from.</summary>
+    public string Stream { get; init; } = "";
+
+    /// <summary>Gets the id of the entry in <see cref="Stream"/>.</summary>
+    public string EntryId { get; init; } = "";
+}

@@ -1,0 +1,87 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Trims the streams that this process publishes to, and samples all their groups. The backlog of a group is therefore visible even if all
+/// its consumers have stopped.
+/// </summary>
+internal sealed class StreamMaintenance(
+    RedisDeployment deployment, EventTypes events, TimeProvider clock, ILogger<StreamMaintenance> logger) : BackgroundService
+{
+    private static readonly TimeSpan s_sampleInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_trimInterval = TimeSpan.FromMinutes(1);
+
+    private readonly Dictionary<StreamPart, IReadOnlyList<string>> _sampled = [];
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        // The connection already logs that Redis is unavailable.
+        await Task.WhenAll(RepeatAsync(s_sampleInterval, SampleAsync, LogLevel.Debug, stoppingToken),
+            RepeatAsync(s_trimInterval, TrimAsync, LogLevel.Warning, stoppingToken)).ConfigureAwait(false);
+        foreach (var (part, groups) in _sampled)
+        {
+            Forget(part, groups);
+        }
+    }
+
+    private static void Forget(StreamPart part, IEnumerable<string> groups)
+    {
+        foreach (var group in groups)
+        {
+            StreamMetrics.Forget(part, group);
+        }
+    }
+
+    private Task RepeatAsync(
+        TimeSpan interval, Func<EventStream, StreamPart, CancellationToken, Task> workAsync, LogLevel level, CancellationToken stopping)
+    {
+        return Periodic.RunAsync(interval, clock, RunAsync, e => Log(e, "the streams"), stopping);
+
+        async Task RunAsync()
+        {
+            await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+            foreach (var (stream, part) in events.Streams.Where(s => s.IsOwned).SelectMany(s => s.Parts, (s, part) => (s, part)))
+            {
+                try
+                {
+                    await workAsync(stream, part, stopping).ConfigureAwait(false);
+                }
+                catch (Exception e) when (!stopping.IsCancellationRequested)
+                {
+                    Log(e, part.Key);
+                }
+            }
+        }
+
+        void Log(Exception e, string stream) => logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
+    }
+
+    private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
+    {
+        var groups = await new StreamGroups(deployment).NamesAsync(part.Key, stopping).ConfigureAwait(false);
+        Forget(part, _sampled.GetValueOrDefault(part, []).Except(groups));
+        _sampled[part] = groups;
+        foreach (var group in groups)
+        {
+            await StreamMetrics.SampleAsync(deployment, part, group, stopping).ConfigureAwait(false);
+        }
+    }
+
+    private async Task TrimAsync(EventStream stream, StreamPart part, CancellationToken stopping)
+    {
+        if (await new StreamTrimmer(deployment).TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false)
+            is > 0 and var removed)
+        {
+            logger.LogInformation("Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
+                removed, part.Key, stream.RetentionPeriod);
+        }
+        if (stream.DeadLetterRetentionPeriod is { } period
+            && await new DeadLetters(deployment).RemoveOlderAsync(part.Key, period, null, stopping).ConfigureAwait(false)
+            is > 0 and var deleted)
+        {
+            logger.LogWarning("Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.", deleted, part.Key, period);
+        }
+    }
+}

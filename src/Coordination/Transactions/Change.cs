@@ -1,0 +1,29 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Something that a commit does. To add a kind, handle it in <see cref="RedisStorage"/> and <c>commit.lua</c>.</summary>
+/// <param name="Key">The key that the change concerns.</param>
+internal abstract record Change(string Key)
+{
+    /// <summary>Replaces or, if the value is null, deletes a key.</summary>
+    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key);
+
+    /// <summary>Appends an event to a stream.</summary>
+    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
+
+    /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
+    public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay) : Change(Key);
+
+    /// <summary>Cancels a timer of a stream.</summary>
+    public sealed record Unschedule(string Key, string Timer) : Change(Key);
+
+    /// <summary>Adds an entry to an index or, if the score is null, removes it.</summary>
+    public sealed record Index(string Key, string Id, double? Score) : Change(Key);
+
+    /// <summary>Sends a channel message.</summary>
+    public sealed record Send(ChannelType Channel, byte[] Payload) : Change(Channel.Channel.ToString());
+
+    /// <summary>Acknowledges an event. Unless it is durable, its entry id may belong to another event after a failover.</summary>
+    public sealed record Acknowledge(EventContext Event, bool IsDurable) : Change(Event.Stream);
+}

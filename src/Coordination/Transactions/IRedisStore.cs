@@ -1,0 +1,96 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Stores typed records in Redis, and changes them in transactions together with events, timers and indexes.</summary>
+/// <remarks>See docs/transactions.md. Safe for concurrent use.</remarks>
+public interface IRedisStore
+{
+    /// <summary>Runs a function, and commits either all of its changes or none.</summary>
+    /// <remarks>
+    /// <para>
+    /// Transactions are serializable, also those that only read. If another caller has changed a record in the meantime, the function runs
+    /// again. <b>It must therefore have no side effects</b>, such as HTTP requests or changes to captured variables. Keep it short, because
+    /// other callers wait for its records. If the function throws, nothing is committed, and the caller gets the exception.
+    /// </para>
+    /// <para>
+    /// In an event handler or an idempotent request, a transaction commits only once. When the work is repeated, it returns its first
+    /// result. This result is stored as JSON.
+    /// </para>
+    /// </remarks>
+    /// <param name="transaction">The function. It must not use its argument after it has returned, or start another transaction.</param>
+    /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. If the function has already returned, its changes may still be committed.
+    /// </param>
+    /// <returns>The result of the run that was committed.</returns>
+    /// <exception cref="PartitionException">The function used two partitions. Nothing was committed.</exception>
+    /// <exception cref="TimeoutException">
+    /// A lock did not become free in time (<see cref="LeaseNotAcquiredException"/>), or the function took too long. Nothing was committed.
+    /// </exception>
+    /// <exception cref="LeaseLostException">One of <see cref="TransactionOptions.Leases"/> was lost. Nothing was committed.</exception>
+    /// <exception cref="RedisUnavailableException">No primary was available in time. Nothing was committed.</exception>
+    /// <exception cref="RedisServerException">Redis refused the commit, for example because it is full. Nothing was committed.</exception>
+    /// <exception cref="RegionNotActiveException">This region is a standby. Nothing was committed.</exception>
+    /// <exception cref="DurabilityNotSupportedException">The servers do not support the durability. Nothing was committed.</exception>
+    /// <exception cref="RedisOutcomeUnknownException">
+    /// The reply was lost, and Redis stayed unavailable. Either all changes were committed or none.
+    /// </exception>
+    /// <exception cref="NotDurableException">
+    /// The primary has committed the transaction, but too few replicas acknowledged it in time. A failover can lose it.
+    /// </exception>
+    Task<TResult> TransactAsync<TResult>(
+        Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
+        CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    Task<TResult> TransactAsync<TResult>(Func<IRedisTransaction, Task<TResult>> transaction, CancellationToken cancellationToken)
+        => TransactAsync(transaction, null, cancellationToken);
+
+    /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    Task TransactAsync(
+        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+
+    /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    Task TransactAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
+        => TransactAsync(transaction, null, cancellationToken);
+
+    /// <summary>Commits changes that do not depend on any record.</summary>
+    /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    Task WriteAsync(
+        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns the current value of a record; null if it does not exist.</summary>
+    /// <remarks>
+    /// This method waits for no lock and no replica, so a failover can still lose the value. Base decisions on a transaction instead.
+    /// </remarks>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentException">The id is empty or too long.</exception>
+    /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
+    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
+    Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class;
+
+    /// <summary>Returns the durability of transactions that specify none; see <see cref="RedisCoordinationOptions.Durability"/>.</summary>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
+    ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default);
+
+    /// <summary>Returns a page of the records in an index, from all partitions. They are ordered by score, and then by id.</summary>
+    /// <remarks>
+    /// A page is not a snapshot. Entries whose record was deleted or has expired are removed here, so a page can be shorter than
+    /// <paramref name="count"/>, or empty, although more pages follow.
+    /// </remarks>
+    /// <param name="index">The name that was passed to <see cref="IRedisTransaction.AddToIndex"/>.</param>
+    /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
+    /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
+    /// <param name="descending">true to start with the highest score.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>The ids and the records.</returns>
+    /// <exception cref="ArgumentException">The cursor is invalid, or the count is out of range.</exception>
+    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
+    Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
+        string index, string? cursor = null, int count = 100, bool descending = false, CancellationToken cancellationToken = default)
+        where T : class;
+}

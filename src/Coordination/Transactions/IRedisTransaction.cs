@@ -1,0 +1,81 @@
+using System.Diagnostics.CodeAnalysis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads records and collects changes during one run of a transaction's function.</summary>
+/// <remarks>
+/// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so later changes to
+/// an object need another <see cref="Set"/>. A transaction can make up to 10,000 changes. Each member throws a
+/// <see cref="PartitionException"/> if it leads to a second partition. Safe for concurrent use, so you can await several reads together.
+/// </remarks>
+public interface IRedisTransaction
+{
+    /// <summary>Returns a record, including this transaction's own changes; null if it does not exist.</summary>
+    /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
+    Task<T?> GetAsync<T>(string id)
+        where T : class;
+
+    /// <summary>Creates or replaces a record.</summary>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="value">The record.</param>
+    /// <param name="timeToLive">
+    /// The time after which Redis deletes the record. Null keeps it for ever, also if it had a time before.
+    /// </param>
+    [SuppressMessage("Naming", "CA1716", Justification = "The usual term. It is a keyword only in Visual Basic, which can escape it.")]
+    void Set<T>(string id, T value, TimeSpan? timeToLive = null)
+        where T : class;
+
+    /// <summary>Deletes a record if it exists.</summary>
+    void Delete<T>(string id)
+        where T : class;
+
+    /// <summary>Publishes an event. The transaction's events are appended in the order of the calls.</summary>
+    /// <param name="message">The event.</param>
+    /// <param name="headers">Texts that handlers find in <see cref="EventContext.Headers"/>; null for none.</param>
+    /// <param name="eventId">
+    /// The id of the event; null for a new UUID. A handler's transactions take effect once for all events with the same id.
+    /// </param>
+    void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
+        where T : class;
+
+    /// <summary>Starts a timer that publishes an event after a delay, by the clock of Redis.</summary>
+    /// <param name="message">The event. It is published by a running consumer group of its stream.</param>
+    /// <param name="delay">The delay. If it is not positive, the event is due immediately.</param>
+    /// <param name="key">
+    /// The key with which you can replace or cancel the timer; null if you never do. Each event type has its own keys. If the type has
+    /// partitions, the key must be the event's partition key, optionally followed by a slash and more text.
+    /// </param>
+    /// <param name="headers">Texts that handlers find in <see cref="EventContext.Headers"/>; null for none.</param>
+    void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class;
+
+    /// <summary>Starts a timer that publishes an event at a given time, by the clock of Redis.</summary>
+    /// <param name="dueAt">The time. If it is in the past, the event is due immediately.</param>
+    /// <inheritdoc cref="Schedule{T}(T, TimeSpan, string?, IReadOnlyDictionary{string, string}?)"/>
+    void Schedule<T>(T message, DateTimeOffset dueAt, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class;
+
+    /// <summary>Cancels a timer. If it has just fired, its event is still delivered, so the handler must check the current state.</summary>
+    /// <typeparam name="T">The type of the timer's event.</typeparam>
+    /// <param name="key">The key of the timer.</param>
+    void CancelScheduled<T>(string key)
+        where T : class;
+
+    /// <summary>Sends a message to the current subscribers of its channel when the transaction commits.</summary>
+    /// <remarks>The primary sends the message at once. Subscribers can therefore see a change that a failover later loses.</remarks>
+    void Send<T>(T message)
+        where T : class;
+
+    /// <summary>Adds a record to an index, or changes its score. <see cref="IRedisStore.ListAsync"/> lists the index.</summary>
+    /// <typeparam name="T">The type of the record. Each type has its own indexes.</typeparam>
+    /// <param name="index">The name of the index, such as <c>by-customer/42</c>.</param>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="score">The finite number by which the index is ordered, such as a Unix time.</param>
+    void AddToIndex<T>(string index, string id, double score = 0)
+        where T : class;
+
+    /// <summary>Removes a record from an index.</summary>
+    /// <inheritdoc cref="AddToIndex"/>
+    void RemoveFromIndex<T>(string index, string id)
+        where T : class;
+}

@@ -1,0 +1,49 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The place where transactions read and commit. Implementations are safe for concurrent use.</summary>
+internal interface IStorage
+{
+    /// <summary>Returns the current value and version of a key.</summary>
+    Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
+
+    /// <summary>Applies all changes of a commit if its reads and leases are still valid. Otherwise, applies none.</summary>
+    Task<CommitOutcome> CommitAsync(Commit commit);
+
+    /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
+    Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken);
+
+    /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
+    ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);
+
+    /// <inheritdoc cref="IRedisStore.GetDefaultDurabilityAsync"/>
+    ValueTask<Durability> DefaultDurabilityAsync(CancellationToken cancellationToken);
+
+    /// <summary>Returns the key of a lease that a commit can check; null for any other lease.</summary>
+    string? KeyOf(ILease lease);
+
+    /// <summary>Returns true if a stream of <paramref name="deployment"/> is in this storage.</summary>
+    bool Has(RedisDeployment? deployment);
+}
+
+/// <summary>The value of a key.</summary>
+/// <param name="Version">
+/// A random text that each write replaces; empty if the key does not exist. A counter would not do, because after a failover it can return
+/// to a number that stood for another value.
+/// </param>
+/// <param name="Value">The value; null if the key does not exist.</param>
+internal readonly record struct StoredValue(string Version, ReadOnlyMemory<byte>? Value)
+{
+    public const int VersionLength = 16;
+
+    public static StoredValue Missing { get; } = new("", null);
+}
+
+/// <summary>The result of a commit.</summary>
+/// <param name="Conflicts">The keys that have changed since they were read, or whose lock another caller holds.</param>
+/// <param name="LostLease">A lease of the commit that is no longer held; null if there is none.</param>
+internal sealed record CommitOutcome(IReadOnlyList<string> Conflicts, ILease? LostLease = null)
+{
+    public static CommitOutcome Applied { get; } = new([]);
+
+    public bool IsApplied => Conflicts.Count == 0 && LostLease is null;
+}

@@ -1,0 +1,164 @@
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+using System.Text.Json;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Starts transactions. A call passes from <see cref="TransactionCall"/> through <see cref="TransactionQueue"/> to the
+/// <see cref="IStorage"/>.
+/// </summary>
+internal sealed class RedisStore(
+    IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, JsonSerializerOptions json,
+    TimeProvider clock, ILogger logger) : IRedisStore
+{
+    private const int MaxPage = 1000;
+
+    private static readonly TransactionOptions s_defaults = new();
+
+    private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
+        "redis.transaction.duration", "Duration of transactions, including their waits, by outcome.");
+
+    private static readonly Counter<long> s_conflicts = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.transaction.conflicts", "{run}", "Runs of a transaction's function that had to be repeated.");
+
+    public IStorage Storage => storage;
+
+    public RecordTypes Records => records;
+
+    public EventTypes Events => events;
+
+    public ChannelTypes Channels => channels;
+
+    public JsonSerializerOptions Json => json;
+
+    public TimeProvider Clock => clock;
+
+    public TransactionQueue Queue { get; } = new(storage, leases);
+
+    public LeaseTelemetry Telemetry { get; } = new("lease", logger);
+
+    public Task<TResult> TransactAsync<TResult>(
+        Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
+        => Start(transaction, transaction, options, cancellationToken);
+
+    public Task TransactAsync(
+        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => Start<object?>(transaction, async tx =>
+        {
+            await transaction(tx).ConfigureAwait(false);
+            return null;
+        }, options, cancellationToken);
+
+    public Task WriteAsync(
+        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => Start(transaction, tx =>
+        {
+            transaction(tx);
+            return Task.FromResult<object?>(null);
+        }, options, cancellationToken);
+
+    public async Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        var type = records.Of<T>();
+        var key = type.KeyOf(id);
+        var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        return type.Deserialize<T>(key, stored.Value);
+    }
+
+    public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
+        string index, string? cursor = null, int count = 100, bool descending = false, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        OptionRange.Check(count, 1, MaxPage);
+        var (type, after) = (records.Of<T>(), cursor is null ? null : IndexEntry.FromCursor(cursor));
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var found = (await Task.WhenAll(type.Layout.Tags.Select(
+            tag => storage.ListAsync(type.IndexKeyOf(index, tag), after, count + 1, descending, cancellationToken))).ConfigureAwait(false))
+            .SelectMany(entries => entries).ToList();
+        var page = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(count).ToList();
+        var values = await Task.WhenAll(page.Select(entry => GetListedAsync<T>(index, entry.Id, cancellationToken))).ConfigureAwait(false);
+        return new([.. page.Zip(values, (entry, value) => KeyValuePair.Create(entry.Id, value!)).Where(item => item.Value is not null)],
+            found.Count > count ? page[^1].ToCursor() : null);
+    }
+
+    public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
+        => storage.DefaultDurabilityAsync(cancellationToken);
+
+    private Task<T> Start<T>(
+        Delegate transaction, Func<IRedisTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        options?.Validate();
+        if (TransactionCall.IsInsideFunction)
+        {
+            throw new InvalidOperationException("A transaction's function may run again, so it cannot start another transaction or use "
+                + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
+        }
+        var call = new TransactionCall<T>(this, function, transaction, options ?? s_defaults);
+        var running = RunAsync(call, cancellationToken);
+        call.ReturnedTask = running;
+        return running;
+    }
+
+    private static async Task<T> RunAsync<T>(TransactionCall<T> call, CancellationToken cancellationToken)
+    {
+        // Without a parent, each transaction of a background loop would start its own trace.
+        using var span = CommandSpan.IsWanted ? CoordinationDiagnostics.ActivitySource.StartActivity("transaction") : null;
+        var (start, outcome) = (Stopwatch.GetTimestamp(), "failed");
+        try
+        {
+            await call.RunAsync(cancellationToken).ConfigureAwait(false);
+            outcome = "committed";
+            return call.Result;
+        }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            span.Fail(e);
+            throw;
+        }
+        finally
+        {
+            span?.SetTag("redis.transaction.runs", call.Runs);
+            s_conflicts.Add(Math.Max(0, call.Runs - 1));
+            s_duration.Record(Stopwatch.GetElapsedTime(start).TotalSeconds,
+                new KeyValuePair<string, object?>("redis.transaction.outcome", outcome));
+        }
+    }
+
+    /// <summary>Returns a record in an index. If it no longer exists, removes its entry.</summary>
+    private async Task<T?> GetListedAsync<T>(string index, string id, CancellationToken cancellationToken)
+        where T : class
+    {
+        var value = await GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
+        if (value is not null || TransactionCall.IsInsideFunction)
+        {
+            return value;
+        }
+        // The removal is not a step of the caller's handler or request.
+        StepScope.Suppress();
+        try
+        {
+            return await TransactAsync(async tx =>
+            {
+                var current = await tx.GetAsync<T>(id).ConfigureAwait(false);
+                if (current is null)
+                {
+                    tx.RemoveFromIndex<T>(index, id);
+                }
+                return current;
+            }, new() { Durability = Durability.Memory }, cancellationToken).ConfigureAwait(false);
+        }
+        catch (RedisServerException e)
+        {
+            logger.LogDebug(e, "Could not remove {Id} from the index {Index}. This user may only read.", id, index);
+            return null;
+        }
+    }
+}

@@ -1,0 +1,359 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>One run of a transaction's function: what it has read, and what it wants to change.</summary>
+/// <remarks>Reads wait until it is this run's turn in a <see cref="Commit"/>. Changes only collect here.</remarks>
+internal sealed class Transaction(RedisStore store, TransactionCall call) : IRedisTransaction
+{
+    private readonly Lock _lock = new();
+    private readonly TaskCompletionSource<Commit> _turn = new();
+    private readonly List<string> _wanted = [];
+    private List<Activity>? _spans;
+    private Commit? _commit;
+    private string? _firstKey;
+    private bool _isClosed;
+
+    /// <summary>Gets the hash tag of all keys; null before the first key.</summary>
+    public string? Partition { get; private set; }
+
+    /// <summary>Gets the key that stores the result if the transaction is a step of a <see cref="StepScope"/>; otherwise, null.</summary>
+    public string? StepKey { get; private set; }
+
+    public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
+
+    public Dictionary<string, Change.Write> Writes { get; } = new(StringComparer.Ordinal);
+
+    public List<Change> Changes { get; } = [];
+
+    public List<string> Records { get; } = [];
+
+    public List<ILease> Leases { get; } = [];
+
+    /// <summary>Gets the partitions of the types that the changes concern.</summary>
+    public List<PartitionLayout> Layouts { get; } = [];
+
+    public bool HasChanges => Writes.Count + Changes.Count > 0;
+
+    public bool IsClosed => Volatile.Read(ref _isClosed);
+
+    public async Task<T?> GetAsync<T>(string id)
+        where T : class
+    {
+        var type = store.Records.Of<T>();
+        var key = type.KeyOf(id);
+        lock (_lock)
+        {
+            Enter(key, subject: key);
+            Records.Add(key);
+        }
+        var value = await ReadAsync(key).ConfigureAwait(false);
+        await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
+        return type.Deserialize<T>(key, value);
+    }
+
+    public void Set<T>(string id, T value, TimeSpan? timeToLive = null)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        if (timeToLive is { } time)
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
+        }
+        var type = store.Records.Of<T>();
+        WriteRecord(type, type.KeyOf(id), type.Serialize(value), timeToLive);
+    }
+
+    public void Delete<T>(string id)
+        where T : class
+    {
+        var type = store.Records.Of<T>();
+        WriteRecord(type, type.KeyOf(id), null, null);
+    }
+
+    public void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        if (eventId is not null)
+        {
+            ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
+        }
+        var type = store.Events.Of(message.GetType());
+        var part = type.PartOf(type.PartitionKeyOf(message));
+        var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
+        Add(new Change.Append(part.Key, fields), type.Name, type.Stream.Layout);
+    }
+
+    public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class
+    {
+        var now = store.Clock.GetUtcNow();
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(delay, DateTimeOffset.MaxValue - now);
+        delay = delay < TimeSpan.Zero ? TimeSpan.Zero : delay;
+        Schedule(message, now + delay, delay, key, headers);
+    }
+
+    public void Schedule<T>(T message, DateTimeOffset dueAt, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        where T : class
+        => Schedule(message, dueAt, null, key, headers);
+
+    public void CancelScheduled<T>(string key)
+        where T : class
+    {
+        ArgumentException.ThrowIfNullOrEmpty(key);
+        var type = store.Events.Of(typeof(T));
+        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Name, type.Stream.Layout);
+    }
+
+    public void Send<T>(T message)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        var type = store.Channels.Of(typeof(T));
+        var (payload, span) = type.Prepare(message, Activity.Current);
+        Keep(span);
+        lock (_lock)
+        {
+            // Every node of a cluster can send to a channel that is not sharded.
+            Enter(type.IsSharded ? type.Channel.ToString() : null, subject: null);
+            Changes.Add(new Change.Send(type, payload));
+        }
+    }
+
+    public void AddToIndex<T>(string index, string id, double score = 0)
+        where T : class
+        => ChangeIndex<T>(index, id, double.IsFinite(score) ? score
+            : throw new ArgumentOutOfRangeException(nameof(score), score, "The score must be a finite number."));
+
+    public void RemoveFromIndex<T>(string index, string id)
+        where T : class
+        => ChangeIndex<T>(index, id, null);
+
+    /// <summary>Binds the transaction to the partition of a key.</summary>
+    /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
+    public void Use(string key, string? subject = null)
+    {
+        lock (_lock)
+        {
+            Enter(key, subject);
+        }
+    }
+
+    /// <summary>Returns the value of any key in the transaction's partition; null if it does not exist.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key)
+    {
+        lock (_lock)
+        {
+            if (Writes.TryGetValue(key, out var own))
+            {
+                return own.Stored.Value;
+            }
+            Prefetch(key);
+        }
+        call.Enqueue(key);
+        var commit = await _turn.Task.ConfigureAwait(false);
+        var stored = await commit.FetchAsync(key).ConfigureAwait(false);
+        lock (_lock)
+        {
+            ThrowIfClosed();
+            Reads[key] = stored.Version;
+        }
+        return stored.Value;
+    }
+
+    /// <summary>Replaces or, if the value is null, deletes any key in the transaction's partition.</summary>
+    public void Write(string key, byte[]? value, TimeSpan? timeToLive)
+    {
+        var version = Random.Shared.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
+        lock (_lock)
+        {
+            Enter(key, subject: null);
+            Writes[key] = new Change.Write(key, value is null ? StoredValue.Missing : new(version, value), timeToLive);
+        }
+    }
+
+    /// <summary>Fails unless a lease is the latest one that has committed in this partition. For leases that Redis cannot check.</summary>
+    /// <exception cref="LeaseLostException">The lease is lost.</exception>
+    public async Task FenceAsync(ILease lease)
+    {
+        var key = string.Create(CultureInfo.InvariantCulture, $"fence:{Partition}:{lease.Permit}:{lease.Resource}");
+        var seen = await ReadAsync(key).ConfigureAwait(false) is { } text ? long.Parse(text.Span, CultureInfo.InvariantCulture) : 0;
+        if (seen > lease.FencingToken || !lease.IsHeld)
+        {
+            throw lease.ReportFenceRejection();
+        }
+        if (HasChanges)
+        {
+            // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
+            Write(key, Encoding.UTF8.GetBytes(lease.FencingToken.ToString(CultureInfo.InvariantCulture)), TimeSpan.FromDays(30));
+        }
+    }
+
+    /// <summary>Starts to read the keys that this run has asked for, while earlier transactions of the commit are still running.</summary>
+    public void Attach(Commit commit)
+    {
+        lock (_lock)
+        {
+            _commit = commit;
+            _wanted.ForEach(Prefetch);
+        }
+    }
+
+    public void GiveTurn() => _turn.TrySetResult(_commit!);
+
+    /// <summary>Forgets all changes, but not the reads, because the function's result or exception may depend on them.</summary>
+    public void DiscardChanges()
+    {
+        lock (_lock)
+        {
+            Writes.Clear();
+            Changes.Clear();
+            Layouts.Clear();
+        }
+        EndSpans(isSent: false);
+    }
+
+    /// <summary>Rejects all further calls, and ends the reads that are waiting.</summary>
+    public void Close()
+    {
+        lock (_lock)
+        {
+            _isClosed = true;
+        }
+        _turn.TrySetCanceled();
+    }
+
+    /// <summary>Ends the spans of the events and messages. If they were not sent, the spans are not exported.</summary>
+    public void EndSpans(bool isSent, Exception? failure = null)
+    {
+        foreach (var span in Interlocked.Exchange(ref _spans, null) ?? [])
+        {
+            if (failure is not null)
+            {
+                span.Fail(failure);
+            }
+            else if (!isSent)
+            {
+                (span.IsAllDataRequested, span.ActivityTraceFlags) = (false, ActivityTraceFlags.None);
+            }
+            span.EndDetached();
+        }
+    }
+
+    private static string NewId() => Guid.CreateVersion7().ToString();
+
+    private void Schedule(object message, DateTimeOffset dueAt, TimeSpan? delay, string? key, IReadOnlyDictionary<string, string>? headers)
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        var type = store.Events.Of(message.GetType());
+        var partitionKey = type.PartitionKeyOf(message);
+        if (key is not null && (key.Length == 0 || (partitionKey is not null && Partitions.KeyIn(key) != Partitions.KeyIn(partitionKey))))
+        {
+            throw new ArgumentException($"The key '{key}' is empty, or does not start with the event's partition key. Without that, "
+                + "CancelScheduled could not find the timer.", nameof(key));
+        }
+        // Each event gets a new id. Otherwise, handlers would take a later timer with the same key for a duplicate.
+        var (part, eventId) = (type.PartOf(partitionKey), NewId());
+        var fields = Encode(type, part, message, eventId, dueAt, headers);
+        Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Name, type.Stream.Layout);
+    }
+
+    private RedisValue[] Encode(
+        EventType type, StreamPart part, object message, string eventId, DateTimeOffset at, IReadOnlyDictionary<string, string>? headers)
+    {
+        type.Stream.IsOwned = true;
+        var span = StreamMetrics.StartSend(part, eventId);
+        Keep(span);
+        // If nothing listens to the spans of this library, the event carries the caller's trace context.
+        return type.Encode(message, eventId, at, headers, span ?? Activity.Current);
+    }
+
+    private void Keep(Activity? span)
+    {
+        if (span is not null)
+        {
+            lock (_lock)
+            {
+                (_spans ??= []).Add(span);
+            }
+        }
+    }
+
+    private void ChangeIndex<T>(string index, string id, double? score)
+    {
+        var type = store.Records.Of<T>();
+        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Name, type.Layout);
+    }
+
+    private void WriteRecord(RecordType type, string key, byte[]? value, TimeSpan? timeToLive)
+    {
+        lock (_lock)
+        {
+            // The subject is the type, because the id of a new record may be random.
+            Enter(key, subject: type.Name);
+            Write(key, value, timeToLive);
+            Records.Add(key);
+            Layouts.Add(type.Layout);
+        }
+    }
+
+    private void Add(Change change, string subject, PartitionLayout layout)
+    {
+        lock (_lock)
+        {
+            Enter(change.Key, subject);
+            Changes.Add(change);
+            Layouts.Add(layout);
+        }
+    }
+
+    /// <summary>Checks that the transaction may use a key.</summary>
+    /// <param name="key">The key; null for an operation that fits every partition.</param>
+    /// <param name="subject">The text that identifies the transaction as a step, if this is its first operation.</param>
+    private void Enter(string? key, string? subject)
+    {
+        ThrowIfClosed();
+        if (key is null)
+        {
+            return;
+        }
+        if (Partition is null)
+        {
+            (Partition, _firstKey) = (HashTag.Of(key), key);
+        }
+        else if (HashTag.Of(key) != Partition)
+        {
+            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Give their "
+                + "types the same Partitions and partition key, or use two transactions.");
+        }
+        if (subject is not null && StepKey is null && (StepKey = call.StepKeyOf(subject, Partition)) is not null)
+        {
+            Prefetch(StepKey);
+        }
+    }
+
+    private void Prefetch(string key)
+    {
+        if (_commit is null)
+        {
+            _wanted.Add(key);
+        }
+        else
+        {
+            _ = _commit.FetchAsync(key);
+        }
+    }
+
+    private void ThrowIfClosed()
+    {
+        if (_isClosed)
+        {
+            throw new InvalidOperationException("The transaction has ended. Use it only inside its function, and await every read there.");
+        }
+    }
+}

@@ -1,0 +1,54 @@
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The options of a transaction.</summary>
+public sealed class TransactionOptions
+{
+    /// <summary>
+    /// Gets or sets the names of locks that the library holds while the function runs and commits. They are the same locks as those of
+    /// <see cref="ILeaseProvider"/>, and must be in the transaction's partition. The default is an empty list.
+    /// </summary>
+    /// <remarks>Transactions need no locks among themselves. Use one to wait for code that holds it over several steps.</remarks>
+    public IReadOnlyList<string> Locks { get; set; } = [];
+
+    /// <summary>
+    /// Gets or sets leases that the caller holds. If one of them is lost, nothing is committed. The default is an empty list.
+    /// </summary>
+    /// <remarks>
+    /// Redis checks an exclusive lease of the same deployment in the commit. For other leases, such as those of Redlock, the commit fails
+    /// if the holder has noticed the loss, or if a later holder has already committed in this partition.
+    /// </remarks>
+    public IReadOnlyList<ILease> Leases { get; set; } = [];
+
+    /// <summary>
+    /// Gets or sets the servers that must have the transaction's changes, and everything that it has read, before the call returns. The
+    /// default is null, which uses the default durability of the deployment.
+    /// </summary>
+    public Durability? Durability { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum time for waiting and for running the function. A commit that has begun is completed. The default is 10 s,
+    /// and the allowed range is 1 ms to one day.
+    /// </summary>
+    public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// Gets or sets the name by which an event handler or an idempotent request recognizes this transaction when it is repeated. The
+    /// default is null, which identifies it by its function, by its locks or its first record, and by the order of the calls.
+    /// </summary>
+    /// <remarks>Set it if one function makes different changes to the same record in different repetitions.</remarks>
+    public string? Step { get; set; }
+
+    internal void Validate()
+    {
+        ArgumentNullException.ThrowIfNull(Locks);
+        ArgumentNullException.ThrowIfNull(Leases);
+        OptionRange.CheckDefined(Durability);
+        OptionRange.CheckTime(Timeout, TimeSpan.FromMilliseconds(1), TimeSpan.FromDays(1));
+        foreach (var name in Locks)
+        {
+            LeaseKeys.Validate(name);
+        }
+    }
+}
