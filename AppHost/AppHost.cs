@@ -1,83 +1,56 @@
 using System.Reflection;
 using AspireRedis.AppHost;
-using AspireRedis.Contracts;
-using AspireRedis.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
-const string NoDashboard = "--no-dashboard";
-var withDashboard = !args.Contains(NoDashboard);
-var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions
+// Tests also build this model. They choose their own ports, use their own folder or none, and need exceptions instead of messages.
+var isProgram = Assembly.GetEntryAssembly() == typeof(Shop).Assembly;
+if (isProgram)
 {
-    // Removes --no-dashboard, because Aspire would interpret the next argument as its value.
-    Args = [.. args.Where(a => a != NoDashboard)],
-    DisableDashboard = !withDashboard,
-});
-
-// Tests also build this model, but either use their own folder or none.
-var isProgram = Assembly.GetEntryAssembly() == typeof(ShopTopology).Assembly && builder.ExecutionContext.IsRunMode;
-// ./run acquires the lock itself before it builds the shop.
-var isLocked = builder.Configuration.GetValue<bool>("Run:IsLocked");
-RunLock? runLock = null;
-ShopTopology topology;
-ShopPartitions partitions;
-IResourceBuilder<IResourceWithConnectionString> redis;
-IResourceBuilder<RedisRegionsResource>? regions;
+    LocalRun.AvoidTakenDashboardPorts();
+}
+var withDashboard = !args.Contains("--no-dashboard");
+// Aspire would interpret the argument after --no-dashboard as its value.
+var builder = DistributedApplication.CreateBuilder(
+    new DistributedApplicationOptions { Args = [.. args.Where(a => a != "--no-dashboard")], DisableDashboard = !withDashboard });
 try
 {
-    topology = builder.Configuration.ReadTopology();
-    partitions = builder.Configuration.ReadPartitions(topology);
-    redis = builder.AddShopRedis(topology);
-    regions = builder.AddShopRegions(redis);
-    if (isProgram)
+    var redis = builder.AddShopRedis();
+    var regions = builder.AddShopRegions(redis);
+    var keys = ShopKeys.Add(builder);
+    var shop = new Shop(builder, keys);
+    var standby = regions is null ? null : new Shop(builder, keys, ShopRegionsExtensions.StandbyRegion).Use(regions, standby: true);
+    _ = regions is null ? shop.Use(redis) : shop.Use(regions, standby: false);
+    shop.AddCommands(keys);
+
+    foreach (var project in shop.Services.Values.Concat(standby?.Services.Values ?? []).Concat(builder.AddRegionAgents(regions)))
     {
-        var directory = builder.Configuration["Run:Directory"] ??= Path.GetFullPath("../.run", builder.AppHostDirectory);
-        runLock = isLocked ? null : RunLock.Acquire(directory);
+        // The services use plain HTTP here. Without this call, Aspire warns about an untrusted developer certificate at each start.
+        project.WithoutHttpsCertificate().WithHttpHealthCheck("/health").WithEnvironment("Authentication__OperatorKey", keys.Operator);
+        if (!withDashboard)
+        {
+            // Otherwise, the exporter's retries would delay the shutdown.
+            project.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", "");
+        }
     }
+
+    var isLocalRun = isProgram && builder.ExecutionContext.IsRunMode;
+    // ./run has already acquired the lock, and prints the addresses itself.
+    var isAlone = isLocalRun && !builder.Configuration.GetValue<bool>("Run:IsLocked");
+    if (isLocalRun)
+    {
+        builder.Configuration["Run:Directory"] ??= Path.GetFullPath("../.run", builder.AppHostDirectory);
+        builder.AvoidTakenPorts();
+        shop.SeedIfEmpty(keys);
+    }
+    using var runLock = isAlone ? LocalRun.Lock(builder.Configuration["Run:Directory"]!) : null;
+    builder.WriteEndpointsFile(redis, shop, keys, regions, standby, withDashboard, printsMessage: isAlone);
+    builder.Services.AddHostedService<ServicesStopFirst>();
+    builder.Build().Run();
+    return 0;
 }
-catch (InvalidOperationException e) when (Assembly.GetEntryAssembly() == typeof(ShopTopology).Assembly)
+catch (InvalidOperationException e) when (isProgram)
 {
-    // Prints a single line for invalid settings. Tests need the exception instead.
     Console.Error.WriteLine($"AppHost: error: {e.Message}");
     return 1;
 }
-
-var keys = ShopKeys.Add(builder);
-var shop = Shop.Add(builder, topology, partitions, keys);
-Shop? standby = null;
-var projects = shop.Services;
-if (regions is null)
-{
-    shop.Use(redis);
-}
-else
-{
-    shop.Use(regions, standby: false);
-    standby = Shop.Add(builder, topology, partitions, keys, ShopRegionsExtensions.StandbyRegion);
-    standby.Use(regions, standby: true);
-    projects = [.. projects, .. standby.Services, .. builder.AddRegionAgents(regions)];
-}
-foreach (var project in projects)
-{
-    project.WithEnvironment("Authentication__OperatorKey", keys.Operator);
-    if (!withDashboard)
-    {
-        // Disables the telemetry export if there is no dashboard. Otherwise, the exporter's retries would delay the shutdown.
-        project.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", "");
-    }
-}
-
-if (isProgram)
-{
-    shop.Inventory.SeedEmptyShop(keys);
-}
-builder.WriteEndpointsFile(redis, shop, keys, regions, standby, withDashboard, printsMessage: isProgram && !isLocked);
-builder.Services.AddHostedService<ServicesStopFirst>();
-using (runLock)
-{
-    var app = builder.Build();
-    app.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.Register(() => runLock?.Stopping());
-    app.Run();
-}
-return 0;

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using AspireRedis.Contracts;
 using AspireRedis.Hosting;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Configuration;
@@ -25,24 +27,18 @@ internal static class EndpointsFileExtensions
         }
         var path = Path.Combine(directory, "endpoints.env");
         var message = Path.Combine(directory, "started.txt");
+        var control = Path.Combine(directory, "regions.json");
         var mail = Path.Combine(directory, "mail");
         Directory.CreateDirectory(mail);
-        foreach (var one in new[] { shop, standby }.OfType<Shop>())
-        {
-            one.Notifications.WithEnvironment("Mail__PickupFolder", mail);
-        }
+        Shop[] shops = standby is null ? [shop] : [shop, standby];
+        Array.ForEach(shops, one => one.Services[ShopService.Notifications].WithEnvironment("Mail__PickupFolder", mail));
         var deployment = redis.Resource as RedisSentinelResource;
         var cluster = redis.Resource as RedisClusterResource;
 
         builder.Eventing.Subscribe<AfterResourcesCreatedEvent>((@event, cancellationToken) =>
         {
             var lifetime = @event.Services.GetRequiredService<IHostApplicationLifetime>();
-            lifetime.ApplicationStopping.Register(() =>
-            {
-                File.Delete(path);
-                File.Delete(message);
-                File.Delete(Path.Combine(directory, "regions.json"));
-            });
+            lifetime.ApplicationStopping.Register(() => Array.ForEach([path, message, control], File.Delete));
             // Not awaited, because the resources are only starting now.
             _ = WriteWhenHealthyAsync(@event.Services, lifetime.ApplicationStopping);
             return Task.CompletedTask;
@@ -52,25 +48,12 @@ internal static class EndpointsFileExtensions
         {
             try
             {
-                var notificationsService = services.GetRequiredService<ResourceNotificationService>();
-                foreach (var service in shop.Services.Concat(standby?.Services ?? []))
-                {
-                    await notificationsService.WaitForResourceHealthyAsync(service.Resource.Name, WaitBehavior.WaitOnResourceUnavailable,
-                        stopping);
-                }
-                if (regions is not null)
-                {
-                    await notificationsService.WaitForResourceHealthyAsync(regions.Resource.Name, WaitBehavior.WaitOnResourceUnavailable,
-                        stopping);
-                    // Must be written before the endpoints file, because scripts that wait for that file also need this one.
-                    await regions.WriteControlFileAsync(Path.Combine(directory, "regions.json"), stopping);
-                }
-                List<(string, string)> endpoints =
+                var names = shops.SelectMany(one => one.Services.Values, (_, s) => s.Resource.Name).Append(regions?.Resource.Name);
+                await Task.WhenAll(names.OfType<string>().Select(name => services.GetRequiredService<ResourceNotificationService>()
+                    .WaitForResourceHealthyAsync(name, WaitBehavior.WaitOnResourceUnavailable, stopping)));
+                List<(string Name, string Value)> endpoints =
                 [
-                    ("PAGE_URL", $"{shop.Orders.GetEndpoint("http").Url}/"),
-                    ("ORDERS_URL", shop.Orders.GetEndpoint("http").Url),
-                    ("INVENTORY_URL", shop.Inventory.GetEndpoint("http").Url),
-                    ("NOTIFICATIONS_URL", shop.Notifications.GetEndpoint("http").Url),
+                    .. UrlsOf(shop, ""),
                     ("DASHBOARD_URL", withDashboard ? DashboardUrl(services) : ""),
                     ("OPERATOR_KEY", await keys.Operator.Resource.GetValueAsync(stopping) ?? ""),
                     ("MAIL_DIR", mail),
@@ -83,20 +66,16 @@ internal static class EndpointsFileExtensions
                 ];
                 if (regions is not null && standby is not null)
                 {
-                    endpoints.AddRange(
-                    [
-                        ("PAGE_URL_STANDBY", $"{standby.Orders.GetEndpoint("http").Url}/"),
-                        ("ORDERS_URL_STANDBY", standby.Orders.GetEndpoint("http").Url),
-                        ("INVENTORY_URL_STANDBY", standby.Inventory.GetEndpoint("http").Url),
-                        ("NOTIFICATIONS_URL_STANDBY", standby.Notifications.GetEndpoint("http").Url),
-                        ("SENTINELS_STANDBY", AddressesOf(regions.Resource.Standby, RedisRole.Sentinel)),
-                        ("REDIS_SERVICE_STANDBY", regions.Resource.Standby.Options.ServiceName),
-                    ]);
+                    // The file for eng/region contains the Redis users with all permissions.
+                    LocalRun.WritePrivateFile(control, JsonSerializer.Serialize(await regions.ControlSettingsAsync(stopping)));
+                    endpoints.AddRange(UrlsOf(standby, "_STANDBY"));
+                    endpoints.Add(("SENTINELS_STANDBY", AddressesOf(regions.Resource.Standby, RedisRole.Sentinel)));
+                    endpoints.Add(("REDIS_SERVICE_STANDBY", regions.Resource.Standby.Options.ServiceName));
                 }
-                var text = StartMessage.Create(endpoints.ToDictionary(e => e.Item1, e => e.Item2), path);
-                // Must be written before the endpoints file, because ./run waits for that file and then prints this text.
+                var text = StartMessage.Create(endpoints.ToDictionary());
                 await File.WriteAllTextAsync(message, text, stopping);
-                EndpointsFile.Write(path, endpoints);
+                // This file comes last, because scripts wait for it and then read the others. The values are quoted for a POSIX shell.
+                LocalRun.WritePrivateFile(path, string.Concat(endpoints.Select(e => $"{e.Name}={Quote(e.Value)}\n")));
                 if (printsMessage)
                 {
                     Console.Write(text);
@@ -113,6 +92,14 @@ internal static class EndpointsFileExtensions
             }
         }
     }
+
+    /// <summary>Quotes a value for use in a POSIX shell.</summary>
+    public static string Quote(string value) => value.All(c => char.IsAsciiLetterOrDigit(c) || "_-./:,@%+=".Contains(c, StringComparison.Ordinal))
+        ? value : $"'{value.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+
+    private static IEnumerable<(string, string)> UrlsOf(Shop shop, string suffix) => ShopService.All
+        .Select(service => ($"{service.User.ToUpperInvariant()}_URL{suffix}", shop.UrlOf(service)))
+        .Prepend(($"PAGE_URL{suffix}", $"{shop.UrlOf(ShopService.Orders)}/"));
 
     /// <summary>Returns the name and password of the Redis user with all permissions, for redis-cli and operators' tools.</summary>
     private static async Task<IEnumerable<(string, string)>> LoginsAsync(

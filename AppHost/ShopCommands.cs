@@ -1,53 +1,58 @@
-using System.Globalization;
-using System.Net.Http.Json;
-using System.Text.Json;
 using Aspire.Hosting.Dotnet;
+using AspireRedis.Contracts;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.AppHost;
 
-/// <summary>Adds products to the shop.</summary>
+/// <summary>Adds the commands with which the dashboard shows lock contention, stream lag and pending entries.</summary>
 internal static class ShopCommands
 {
-    private static readonly (string Sku, string Name, decimal Price, int Stock)[] s_catalogue =
-    [
-        ("chair", "Chair", 49.90m, 100), ("table", "Table", 199.00m, 20), ("lamp", "Lamp", 24.50m, 200), ("sofa", "Sofa", 899.00m, 3),
-    ];
+    public static void AddCommands(this Shop shop, ShopKeys keys)
+    {
+        var (client, worker, isSlow) = (new ShopClient(shop, keys), shop.Services[ShopService.Notifications], false);
+        worker.WithEnvironment(context => context.EnvironmentVariables["Mail__PickupDelay"] = isSlow ? "00:00:20" : "00:00:00");
 
-    // The AppHost records no traces. If it sent its trace context, Inventory.Api would not record these requests either.
-    private static readonly HttpClient s_http = new(new SocketsHttpHandler { ActivityHeadersPropagator = null });
+        shop.Services[ShopService.Inventory].Add("seed", "Seed products", "BoxMultiple",
+            "Sets the name, price and stock of chair, table, lamp and sofa.", context => client.SeedAsync(null, context.CancellationToken));
+        shop.Services[ShopService.Orders]
+            .Add("sale", "Start a sale", "Flash", "50 buyers compete for 3 sofas. Watch redis.lock.waiters in inventory-api.",
+                context => client.SellSofasAsync(context.CancellationToken))
+            .Add("traffic", "Send steady traffic", "Cart", "Places five orders a second, for two minutes. Meanwhile, crash the Redis primary.",
+                context => client.SendTrafficAsync(120, context.CancellationToken));
+        worker
+            .Add("stop-consumer", "Stop under load", "Pause", "Stops this service during 40 s of orders. Watch redis.stream.lag in orders-api.",
+                context => DisturbAsync(context, KnownResourceCommands.StopCommand, KnownResourceCommands.StartCommand))
+            .Add("slow-consumer", "Slow down under load", "AnimalTurtle",
+                "Delays each email during 40 s of orders. Watch redis.stream.pending in orders-api.",
+                context => DisturbAsync(context, KnownResourceCommands.RestartCommand, KnownResourceCommands.RestartCommand));
 
-    /// <summary>Adds the <c>seed</c> command, which stores four products with their stock.</summary>
-    public static IResourceBuilder<DotnetProjectResource> WithSeedCommand(
-        this IResourceBuilder<DotnetProjectResource> inventory, ShopKeys keys)
-        => inventory.WithCommand("seed", "Seed products", async context =>
+        async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
         {
-            await SeedAsync(inventory, keys, context.CancellationToken);
-            return CommandResults.Success(
-                $"In stock: {string.Join(", ", s_catalogue.Select(p => string.Create(CultureInfo.InvariantCulture, $"{p.Stock} of {p.Sku}")))}.");
-        }, new CommandOptions
-        {
-            Description = "Sets the name, price and stock of chair, table, lamp and sofa.",
-            IconName = "BoxMultiple",
-            UpdateState = context => context.ResourceSnapshot.HealthStatus == HealthStatus.Healthy
-                ? ResourceCommandState.Enabled : ResourceCommandState.Disabled,
-        });
+            var commands = context.Services.GetRequiredService<ResourceCommandService>();
+            try
+            {
+                isSlow = true;
+                await commands.ExecuteCommandAsync(worker.Resource, begin, context.CancellationToken);
+                return await client.SendTrafficAsync(40, context.CancellationToken);
+            }
+            finally
+            {
+                isSlow = false;
+                await commands.ExecuteCommandAsync(worker.Resource, end, CancellationToken.None);
+            }
+        }
+    }
 
-    /// <summary>
-    /// Stores the products when the service has started and there are none yet, so that new users can immediately place orders.
-    /// </summary>
-    public static void SeedEmptyShop(this IResourceBuilder<DotnetProjectResource> inventory, ShopKeys keys)
-        => inventory.OnResourceReady(async (resource, ready, cancellationToken) =>
+    /// <summary>Stores the products when there are none yet, so that new users can immediately place orders.</summary>
+    public static void SeedIfEmpty(this Shop shop, ShopKeys keys) => shop.Services[ShopService.Inventory].OnResourceReady(
+        async (resource, ready, token) =>
         {
             try
             {
-                var products = await s_http.GetFromJsonAsync<JsonElement>($"{inventory.GetEndpoint("http").Url}/products", cancellationToken);
-                if (products.GetProperty("products").GetArrayLength() == 0)
-                {
-                    await SeedAsync(inventory, keys, cancellationToken);
-                }
+                var client = new ShopClient(shop, keys);
+                await (await client.IsEmptyAsync(token) ? client.SeedAsync(null, token) : Task.CompletedTask);
             }
             catch (HttpRequestException e)
             {
@@ -56,24 +61,14 @@ internal static class ShopCommands
             }
         });
 
-    private static async Task SeedAsync(
-        IResourceBuilder<DotnetProjectResource> inventory, ShopKeys keys, CancellationToken cancellationToken)
-    {
-        foreach (var (sku, name, price, stock) in s_catalogue)
+    private static IResourceBuilder<DotnetProjectResource> Add(
+        this IResourceBuilder<DotnetProjectResource> service, string name, string title, string icon, string description,
+        Func<ExecuteCommandContext, Task<string>> runAsync)
+        => service.WithCommand(name, title, async context => CommandResults.Success(await runAsync(context)), new CommandOptions
         {
-            await PutAsync(sku, new { name, price });
-            await PutAsync($"{sku}/counts/{Guid.NewGuid():N}", new { quantity = stock });
-        }
-
-        async Task PutAsync(string path, object body)
-        {
-            using var request = new HttpRequestMessage(HttpMethod.Put, $"{inventory.GetEndpoint("http").Url}/products/{path}")
-            {
-                Content = JsonContent.Create(body),
-            };
-            request.Headers.Authorization = new("Bearer", await keys.Operator.Resource.GetValueAsync(cancellationToken));
-            using var response = await s_http.SendAsync(request, cancellationToken);
-            response.EnsureSuccessStatusCode();
-        }
-    }
+            Description = description,
+            IconName = icon,
+            UpdateState = context => context.ResourceSnapshot.HealthStatus == HealthStatus.Healthy
+                ? ResourceCommandState.Enabled : ResourceCommandState.Disabled,
+        });
 }

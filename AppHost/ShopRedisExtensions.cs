@@ -1,3 +1,4 @@
+using System.Globalization;
 using Aspire.Hosting.Dotnet;
 using AspireRedis.Contracts;
 using AspireRedis.Hosting;
@@ -11,7 +12,6 @@ internal static class ShopRedisExtensions
     private const string TopologyKey = "Redis:Topology";
     private const string ModeKey = "Redis:Mode";
     private const string TlsKey = "Redis:Tls";
-    private const int PartitionsOfCluster = 8;
 
     /// <summary>Reads the setting <c>Redis:Topology</c>.</summary>
     /// <exception cref="InvalidOperationException">
@@ -38,27 +38,13 @@ internal static class ShopRedisExtensions
     }
 
     /// <summary>
-    /// Reads the setting <c>Orders:Partitions</c>. The default is 1, or 8 for a cluster, which needs at least 2 partitions.
-    /// </summary>
-    /// <exception cref="InvalidOperationException">The value is not a valid number, or is 1 for a cluster.</exception>
-    public static ShopPartitions ReadPartitions(this IConfiguration configuration, ShopTopology topology)
-    {
-        var setting = configuration[ShopPartitions.Setting];
-        var onCluster = topology == ShopTopology.Cluster;
-        var partitions = onCluster && string.IsNullOrWhiteSpace(setting)
-            ? new ShopPartitions(PartitionsOfCluster) : ShopPartitions.Parse(setting);
-        return !onCluster || partitions.Count > 1 ? partitions : throw new InvalidOperationException(
-            $"{ShopPartitions.Setting} is 1, but {TopologyKey} 'cluster' needs at least 2 partitions.");
-    }
-
-    /// <summary>
     /// Adds the resource <c>redis</c>. With <c>Redis:KeepData</c>, data is kept when the AppHost restarts. With <c>Redis:Tls</c>, all
     /// connections use TLS.
     /// </summary>
     /// <exception cref="InvalidOperationException"><c>Redis:Tls</c> is set, but this topology does not support it.</exception>
-    public static IResourceBuilder<IResourceWithConnectionString> AddShopRedis(this IDistributedApplicationBuilder builder,
-        ShopTopology topology)
+    public static IResourceBuilder<IResourceWithConnectionString> AddShopRedis(this IDistributedApplicationBuilder builder)
     {
+        var topology = builder.Configuration.ReadTopology();
         var keepsData = builder.Configuration.GetValue<bool>("Redis:KeepData");
         if (builder.ExecutionContext.IsPublishMode)
         {
@@ -96,16 +82,13 @@ internal static class ShopRedisExtensions
     public static IResourceBuilder<T> WithShopUsers<T>(this IResourceBuilder<T> redis)
         where T : RedisDeploymentResource
     {
-        foreach (var user in ShopRedisUsers.All)
-        {
-            redis.WithUser(user.Name, user.Rules);
-        }
+        ShopService.All.ToList().ForEach(service => redis.WithUser(service.User, $"{service.Rules}"));
         return redis;
     }
 
     /// <summary>Returns the shop's Redis resource with the connection string for a service's own Redis user.</summary>
     /// <param name="redis">The resource <c>redis</c>.</param>
-    /// <param name="user">One of <see cref="ShopRedisUsers"/>.</param>
+    /// <param name="user">The <see cref="ShopService.User"/> of the service.</param>
     public static IResourceBuilder<IResourceWithConnectionString> AsShopUser(
         this IResourceBuilder<IResourceWithConnectionString> redis, string user) => redis switch
         {
@@ -122,11 +105,15 @@ internal static class ShopRedisExtensions
 
     private static bool HasTls(this IConfiguration configuration) => configuration.GetValue<bool>(TlsKey);
 
-    /// <summary>Sets the durability level to Memory if the topology has no replicas that could acknowledge a write.</summary>
-    /// <param name="service">A service of the shop.</param>
-    /// <param name="topology">The topology of the Redis servers.</param>
-    /// <param name="section">The configuration section with the setting <c>Durability</c>.</param>
-    public static IResourceBuilder<DotnetProjectResource> WithDurabilityOf(
-        this IResourceBuilder<DotnetProjectResource> service, ShopTopology topology, string section)
-        => topology == ShopTopology.Single ? service.WithEnvironment($"{section}__Durability", "Memory") : service;
+    /// <summary>Passes the number of partitions to a service: <c>Orders:Partitions</c>, or else 1, or 8 on a cluster.</summary>
+    /// <exception cref="InvalidOperationException">The number is invalid.</exception>
+    public static IResourceBuilder<DotnetProjectResource> WithRedisSettings(this IResourceBuilder<DotnetProjectResource> service)
+    {
+        var configuration = service.ApplicationBuilder.Configuration;
+        var isCluster = configuration.ReadTopology() == ShopTopology.Cluster;
+        var count = configuration[ShopPartitions.Setting] is { Length: > 0 } setting ? setting : isCluster ? "8" : "1";
+        // Without Sentinels, a service that starts while the replicas are down could not know that it must wait for them.
+        return service.WithEnvironment("Orders__Partitions", ShopPartitions.Parse(count).Orders.Count.ToString(CultureInfo.InvariantCulture))
+            .WithEnvironment("Redis__Durability", isCluster ? "Replica" : "");
+    }
 }

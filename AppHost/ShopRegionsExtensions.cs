@@ -1,5 +1,4 @@
 using Aspire.Hosting.Dotnet;
-using System.Text.Json;
 using AspireRedis.Hosting;
 using Microsoft.Extensions.Configuration;
 
@@ -50,33 +49,17 @@ internal static class ShopRegionsExtensions
         => service.Resource.Name == name ? builder.WithReference(service)
             : builder.WithEnvironment($"services__{name}__http__0", service.GetEndpoint("http"));
 
-    /// <summary>
-    /// Writes the configuration file for <c>eng/region</c>. Only the file's owner may read it, because it contains both regions' Redis
-    /// users with all permissions.
-    /// </summary>
-    public static async Task WriteControlFileAsync(this IResourceBuilder<RedisRegionsResource> regions, string path,
-        CancellationToken cancellationToken)
-    {
-        var temporary = path + ".new";
-        var create = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-        {
-            create.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-        await using (var file = new FileStream(temporary, create))
-        {
-            var settings = await regions.ControlSettingsAsync(cancellationToken);
-            await JsonSerializer.SerializeAsync(file, settings, cancellationToken: cancellationToken);
-        }
-        File.Move(temporary, path, overwrite: true);
-    }
-
     /// <summary>Adds one agent for each region. In production, run two agents in each region, so that one can replace the other.</summary>
-    public static IEnumerable<IResourceBuilder<DotnetProjectResource>> AddRegionAgents(this IDistributedApplicationBuilder builder,
-        IResourceBuilder<RedisRegionsResource> regions)
-        => [.. new[] { (ActiveRegion, false), (StandbyRegion, true) }.Select(region => builder
-            .AddDotnetProject($"region-agent-{region.Item1}", "../Regions.Agent/Regions.Agent.csproj", options => options.ExcludeLaunchProfile = true)
-            .WithHttpEndpoint()
-            .WithEnvironment("ASPNETCORE_ENVIRONMENT", builder.Environment.EnvironmentName)
-            .WithRegionControl(regions, region.Item2).WithoutHttpsCertificate().WithHttpHealthCheck("/health"))];
+    public static IResourceBuilder<DotnetProjectResource>[] AddRegionAgents(
+        this IDistributedApplicationBuilder builder, IResourceBuilder<RedisRegionsResource>? regions) => regions is null ? [] :
+    [
+        builder.AddProjectOnAnyPort($"region-agent-{ActiveRegion}", "Regions.Agent").WithRegionControl(regions, false),
+        builder.AddProjectOnAnyPort($"region-agent-{StandbyRegion}", "Regions.Agent").WithRegionControl(regions, true),
+    ];
+
+    /// <summary>Adds a project without its launch profile, whose fixed port another instance may use.</summary>
+    public static IResourceBuilder<DotnetProjectResource> AddProjectOnAnyPort(
+        this IDistributedApplicationBuilder builder, string name, string project)
+        => builder.AddDotnetProject(name, $"../{project}/{project}.csproj", options => options.ExcludeLaunchProfile = true).WithHttpEndpoint()
+            .WithEnvironment("ASPNETCORE_ENVIRONMENT", builder.Environment.EnvironmentName);
 }

@@ -11,50 +11,35 @@ internal static class SingleRedisUsers
     /// <summary>Creates the users each time the server starts, and before the services that depend on the server are started.</summary>
     public static IResourceBuilder<RedisResource> WithShopUsers(this IResourceBuilder<RedisResource> redis)
     {
-        foreach (var user in ShopRedisUsers.All)
+        foreach (var service in ShopService.All)
         {
-            redis.WithAnnotation(new UserAnnotation(user, ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
-                redis.ApplicationBuilder, $"{redis.Resource.Name}-{user.Name}-password", special: false)));
+            redis.WithAnnotation(new User(redis.Resource, service, ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
+                redis.ApplicationBuilder, $"{redis.Resource.Name}-{service.User}-password", special: false)));
         }
-        return redis.OnResourceReady(async (resource, _, cancellationToken) =>
+        return redis.OnResourceReady(async (resource, _, token) =>
         {
-            var options = await OptionsAsync(resource, cancellationToken);
-            await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-            foreach (var user in resource.Annotations.OfType<UserAnnotation>())
+            await using var connection = await ConnectionMultiplexer.ConnectAsync((await resource.GetConnectionStringAsync(token))!);
+            foreach (var user in resource.Annotations.OfType<User>())
             {
                 await connection.GetDatabase().ExecuteAsync("ACL",
-                    ["SETUSER", user.User.Name, "reset", "on", $">{await user.Password.GetValueAsync(cancellationToken)}",
-                        .. user.User.Rules.Split(' ')]);
+                    ["SETUSER", user.Service.User, "reset", "on", $">{await user.Password.GetValueAsync(token)}", .. $"{user.Service.Rules}".Split(' ')]);
             }
         });
     }
 
     /// <summary>Returns the Redis resource with the connection string for one of these users.</summary>
     public static IResourceBuilder<IResourceWithConnectionString> AsUser(this IResourceBuilder<RedisResource> redis, string user)
-        => redis.ApplicationBuilder.CreateResourceBuilder(
-            new UserConnection(redis.Resource, redis.Resource.Annotations.OfType<UserAnnotation>().First(u => u.User.Name == user)));
+        => redis.ApplicationBuilder.CreateResourceBuilder(redis.Resource.Annotations.OfType<User>().First(u => u.Service.User == user));
 
-    private static async Task<ConfigurationOptions> OptionsAsync(RedisResource redis, CancellationToken cancellationToken)
-        => ConfigurationOptions.Parse((await redis.ConnectionStringExpression.GetValueAsync(cancellationToken))!);
-
-    private sealed record UserAnnotation(ShopRedisUser User, ParameterResource Password) : IResourceAnnotation;
-
-    private sealed class UserConnection(RedisResource redis, UserAnnotation user)
-        : Resource(redis.Name), IResourceWithConnectionString
+    private sealed class User(RedisResource redis, ShopService service, ParameterResource password)
+        : Resource(redis.Name), IResourceAnnotation, IResourceWithConnectionString
     {
-        public ReferenceExpression ConnectionStringExpression => ReferenceExpression.Create($"{new Text(redis, user)}");
-    }
+        public ShopService Service => service;
 
-    /// <summary>The container's connection string, with the name and password of another user.</summary>
-    private sealed class Text(RedisResource redis, UserAnnotation user) : IValueProvider, IManifestExpressionProvider
-    {
-        public string ValueExpression => $"{{{redis.Name}.connectionString}}";
+        public ParameterResource Password => password;
 
-        public async ValueTask<string?> GetValueAsync(CancellationToken cancellationToken = default)
-        {
-            var options = await OptionsAsync(redis, cancellationToken);
-            (options.User, options.Password) = (user.User.Name, await user.Password.GetValueAsync(cancellationToken));
-            return options.ToString(includePassword: true);
-        }
+        // In a connection string, the last password counts.
+        public ReferenceExpression ConnectionStringExpression
+            => ReferenceExpression.Create($"{redis.ConnectionStringExpression},user={service.User},password={password}");
     }
 }

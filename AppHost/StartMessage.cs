@@ -3,7 +3,7 @@ namespace AspireRedis.AppHost;
 /// <summary>The text that both <c>./run</c> and <c>dotnet run --project AppHost</c> print once the shop is healthy.</summary>
 internal static class StartMessage
 {
-    public static string Create(IReadOnlyDictionary<string, string> endpoints, string endpointsFile)
+    public static string Create(IReadOnlyDictionary<string, string> endpoints)
     {
         var (orders, inventory) = (endpoints["ORDERS_URL"], endpoints["INVENTORY_URL"]);
         var dashboard = endpoints["DASHBOARD_URL"] is { Length: > 0 } url ? url : "off";
@@ -33,7 +33,6 @@ internal static class StartMessage
                   -d '{"userId":"88","email":"a@example.org","lines":[{"sku":"chair","quantity":1}]}'
             {{standby}}
               Press Ctrl+C to stop the shop.
-
 
             """;
     }

@@ -21,18 +21,12 @@ public static class ProblemTypes
     /// <summary>409: The order already has a reservation for different items.</summary>
     public const string ReservationDiffers = "urn:aspireredis:problem:reservation-differs";
 
-    /// <summary>409: The order has been placed, so it cannot be closed or deleted.</summary>
+    /// <summary>409: The customer or the network address already holds its share of a product without having paid.</summary>
+    public const string TooManyUnpaidItems = "urn:aspireredis:problem:too-many-unpaid-items";
+
+    /// <summary>409: The order still awaits its payment, so it cannot be deleted.</summary>
     public const string OrderPlaced = "urn:aspireredis:problem:order-placed";
 
     /// <summary>409: A delivery or stock count with this ID already exists, but with another quantity.</summary>
     public const string StockChangeDiffers = "urn:aspireredis:problem:stock-change-differs";
-
-    /// <summary>422: The idempotency key was already used for another request.</summary>
-    public const string IdempotencyKeyReused = "urn:aspireredis:problem:idempotency-key-reused";
-
-    /// <summary>422: The deployment has no standby region.</summary>
-    public const string DurabilityNotSupported = "urn:aspireredis:problem:durability-not-supported";
-
-    /// <summary>503: The order was placed, but too few replicas have acknowledged it.</summary>
-    public const string NotDurable = "urn:aspireredis:problem:not-durable";
 }

@@ -5,9 +5,12 @@ namespace AspireRedis.Contracts;
 
 /// <summary>The request body for <c>PUT /reservations/{orderId}</c> in Inventory.Api.</summary>
 /// <param name="Lines">The products and quantities. Each SKU may appear only once.</param>
+/// <param name="Holder">The id of the customer or of the anonymous network address. A holder may reserve only a share of the stock.</param>
 public sealed record ReservationRequest(
     [property: Required(ErrorMessage = "lines is required."), Length(1, 50, ErrorMessage = "lines must have 1 to 50 items."), NoNullItems]
-    IReadOnlyList<ReservationLine> Lines);
+    IReadOnlyList<ReservationLine> Lines,
+    [property: Required(ErrorMessage = "holder is required."), RegularExpression(Sku.Pattern, ErrorMessage = "holder is not valid.")]
+    string Holder);
 
 /// <summary>A line of a reservation.</summary>
 /// <param name="Sku">The product's SKU.</param>
@@ -31,8 +34,4 @@ public sealed class NoNullItemsAttribute() : ValidationAttribute("The list must 
 /// <summary>Represents the items that are reserved for an order.</summary>
 /// <param name="OrderId">The order ID.</param>
 /// <param name="Lines">The items and their prices.</param>
-/// <param name="Receipts">
-/// The Redis keys that exist while the items are reserved. The script that places the order checks them, because a failover may lose a
-/// reservation.
-/// </param>
-public sealed record Reservation(string OrderId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<string> Receipts);
+public sealed record Reservation(string OrderId, IReadOnlyList<OrderedLine> Lines);

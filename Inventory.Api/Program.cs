@@ -1,42 +1,29 @@
 using AspireRedis.Client;
 using AspireRedis.Client.RateLimiting;
 using AspireRedis.Contracts;
-using AspireRedis.Coordination;
-using AspireRedis.Inventory;
 using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;
 using AspireRedis.Inventory.Sales;
-using AspireRedis.Regions;
 using AspireRedis.ServiceDefaults;
-using Microsoft.Extensions.Options;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
-builder.AddRedisRegion();
-builder.AddRedisCoordination();
-builder.AddRedisRateLimits();
-var partitions = builder.AddShopPartitions();
-builder.Services.AddOpenApi(ApiReference.Configure);
-builder.Services.AddValidation();
-builder.Services.AddLiveStreams();
-
+builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddLiveStreams();
 builder.Services.AddOptions<ReservationOptions>().BindConfiguration("Reservations").ValidateDataAnnotations().ValidateOnStart();
-builder.Services.RequireDurability(provider => provider.GetRequiredService<IOptions<ReservationOptions>>().Value.Durability);
-builder.Services.AddSingleton<ProductKeys>();
-builder.Services.AddSingleton<StockLeases>();
-builder.Services.AddSingleton<ProductStore>();
-builder.Services.AddSingleton<ProductFeed>();
-builder.Services.AddSingleton<ReservationStore>();
-builder.Services.AddSingleton<ReservationService>();
-builder.Services.AddSingleton<IWarmUp, ReservationWarmUp>();
-builder.Services.AddHostedService<ReservationReaper>();
-builder.Services.AddServiceClient(OrdersClient.Service);
-builder.Services.AddSingleton<IOrders, OrdersClient>();
-builder.Services.AddConsumerGroup<OrderPlaced, SalesProjection>(partitions.OrderPlaced, "sales", (options, provider) =>
-{
-    options.Durability = provider.GetRequiredService<IOptions<ReservationOptions>>().Value.Durability;
-    options.BindConsumer(provider);
-});
+builder.Services.AddSingleton<Stock>().AddSingleton<ProductFeed>();
+
+var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
+builder.AddRedisCoordination().AddShopContracts(partitions)
+    .ConfigureRecord<Product>(record => record.Partitions = partitions.Products)
+    .ConfigureRecord<StockChange>(record => record.Partitions = partitions.Products)
+    .ConfigureRecord<ReservedItems>(record => record.Partitions = partitions.Products)
+    .ConfigureRecord<UnpaidItems>(record => record.Partitions = partitions.Products)
+    .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
+    .AddHandler<OrderPaid, Stock>("stock")
+    .AddHandler<OrderEnded, Stock>("stock")
+    .AddHandler<OrderPaid, SalesProjection>("sales")
+    .AddChannelHandler<ProductChanged, ProductFeed>();
+builder.AddRedisRateLimits();
 
 var app = builder.Build();
 app.UseServiceDefaults();

@@ -1,5 +1,4 @@
 using System.ComponentModel.DataAnnotations;
-using AspireRedis.Coordination;
 using MailKit.Security;
 using MimeKit;
 
@@ -15,12 +14,15 @@ internal sealed class MailOptions : IValidatableObject
     [Required]
     public string PickupFolder { get; set; } = "mail";
 
+    /// <summary>Gets or sets a pause before each email is written to the folder, which simulates a slow mail server. Default 0.</summary>
+    public TimeSpan PickupDelay { get; set; }
+
     /// <summary>
-    /// Gets or sets the durability level that an email request must reach before the email is sent, because a sent email cannot be
-    /// withdrawn. Default <see cref="Coordination.Durability.Replica"/>. Without replicas, use Memory.
+    /// Gets or sets the minimum interval between two emails about unpaid orders to the same address. Default 1 h. Without this limit,
+    /// anyone could send many emails to any address for free.
     /// </summary>
-    [EnumDataType(typeof(Durability))]
-    public Durability Durability { get; set; } = Durability.Replica;
+    [Range(typeof(TimeSpan), "00:00:01", "30.00:00:00")]
+    public TimeSpan UnpaidMailInterval { get; set; } = TimeSpan.FromHours(1);
 
     public SmtpOptions Smtp { get; set; } = new();
 

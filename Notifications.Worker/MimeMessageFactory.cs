@@ -14,23 +14,18 @@ internal sealed class MimeMessageFactory(IOptions<MailOptions> options)
 
     private readonly MailboxAddress _from = MailboxAddress.Parse(options.Value.From);
 
-    /// <exception cref="StreamDecodeException">The address is invalid, or a part of the email is missing.</exception>
-    public MimeMessage Create(StreamMessage<EmailRequested> message, string address)
+    /// <exception cref="PermanentFailureException">The address is invalid.</exception>
+    public MimeMessage Create(EmailRequested request, EventContext context, string address)
     {
-        var request = message.Value;
         // The parser accepts names without a domain, but no email can be sent to them.
         if (!MailboxAddress.TryParse(address, out var recipient) || string.IsNullOrEmpty(recipient.Domain))
         {
-            throw new StreamDecodeException("the address in the order is not valid");
-        }
-        if (request is not { Subject: not null, Body: not null, OrderId: not null })
-        {
-            throw new StreamDecodeException("the subject, the body or the order id is missing");
+            throw new PermanentFailureException("the address in the order is not valid");
         }
         var mail = new MimeMessage
         {
-            Date = message.OccurredAt,
-            MessageId = $"{Identify(message.EventId)}@{_from.Domain}",
+            Date = context.OccurredAt,
+            MessageId = $"{Identify(context.EventId)}@{_from.Domain}",
             Subject = OneLine(request.Subject),
             Body = new TextPart("plain") { Text = request.Body },
         };

@@ -12,15 +12,17 @@ internal sealed class PickupFolder : IMailTransport
     private static readonly FormatOptions s_format = InternetFormat();
 
     private readonly string _folder;
+    private readonly TimeSpan _delay;
 
     public PickupFolder(IOptions<MailOptions> options, IHostEnvironment environment, ILogger<PickupFolder> logger)
     {
-        _folder = Path.GetFullPath(options.Value.PickupFolder, environment.ContentRootPath);
+        (_folder, _delay) = (Path.GetFullPath(options.Value.PickupFolder, environment.ContentRootPath), options.Value.PickupDelay);
         logger.LogInformation("Emails are written to the folder {Folder}, because Mail:Smtp:Host is not configured.", _folder);
     }
 
     public async Task<bool> SendAsync(MimeMessage mail, CancellationToken cancellationToken)
     {
+        await Task.Delay(_delay, cancellationToken);
         var messageId = mail.MessageId ?? throw new ArgumentException("The email has no Message-ID.", nameof(mail));
         var id = messageId[..messageId.IndexOf('@', StringComparison.Ordinal)];
         // Creates the folder before each email, because it may have been deleted while the service was running.

@@ -18,24 +18,19 @@ internal sealed class InventoryClient(IHttpClientFactory clients)
     /// <summary>Reserves either all items or none.</summary>
     /// <returns>The reservation, or the reason why Inventory.Api rejected the request.</returns>
     public async Task<(Reservation? Reservation, ProblemDetails? Refusal)> ReserveAsync(
-        string orderId, IEnumerable<PlaceOrderLine> lines, CancellationToken cancellationToken)
+        string orderId, IEnumerable<PlaceOrderLine> lines, string holder)
     {
-        using var response = await PutAsync(
-            $"/reservations/{orderId}", lines.Select(l => new ReservationLine(l.Sku, l.Quantity!.Value, l.ExpectedPrice)), cancellationToken);
+        var request = new ReservationRequest(
+            [.. lines.Select(l => new ReservationLine(l.Sku, l.Quantity!.Value, l.ExpectedPrice))], holder);
+        // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
+        using var body = new StringContent(JsonSerializer.Serialize(request, JsonSerializerOptions.Web), null, "application/json");
+        using var response = await _http.PutAsync(new Uri($"/reservations/{orderId}", UriKind.Relative), body);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
         {
-            return (null, await response.Content.ReadFromJsonAsync<ProblemDetails>(cancellationToken));
+            return (null, await response.Content.ReadFromJsonAsync<ProblemDetails>());
         }
         response.EnsureSuccessStatusCode();
-        return (await response.Content.ReadFromJsonAsync<Reservation>(cancellationToken), null);
-    }
-
-    /// <summary>Returns the items of a declined order to stock.</summary>
-    public async Task ReturnAsync(Order order, CancellationToken cancellationToken)
-    {
-        using var response = await PutAsync(
-            $"/reservations/{order.OrderId}/return", order.Lines.Select(l => new ReservationLine(l.Sku, l.Quantity)), cancellationToken);
-        response.EnsureSuccessStatusCode();
+        return (await response.Content.ReadFromJsonAsync<Reservation>(), null);
     }
 
     /// <summary>Returns the first products.</summary>
@@ -44,14 +39,6 @@ internal sealed class InventoryClient(IHttpClientFactory clients)
         var page = await _http.GetFromJsonAsync<ProductPage>(
             new Uri(string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}"), UriKind.Relative));
         return [.. page!.Products.Select(product => product.Sku)];
-    }
-
-    private Task<HttpResponseMessage> PutAsync(string path, IEnumerable<ReservationLine> lines, CancellationToken cancellationToken)
-    {
-        // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
-        var body = new ByteArrayContent(JsonSerializer.SerializeToUtf8Bytes(new ReservationRequest([.. lines]), JsonSerializerOptions.Web));
-        body.Headers.ContentType = new("application/json");
-        return _http.PutAsync(new Uri(path, UriKind.Relative), body, cancellationToken);
     }
 
     private sealed record ProductPage(IReadOnlyList<Product> Products);

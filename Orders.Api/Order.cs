@@ -1,9 +1,7 @@
-using System.Globalization;
-using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Contracts;
-using AspireRedis.Orders.Placing;
-using StackExchange.Redis;
+using static System.FormattableString;
+using static AspireRedis.Orders.OrderStatus;
 
 namespace AspireRedis.Orders;
 
@@ -11,120 +9,89 @@ namespace AspireRedis.Orders;
 [JsonConverter(typeof(JsonStringEnumConverter<OrderStatus>))]
 public enum OrderStatus
 {
-    /// <summary>The items are reserved, and the payment is pending.</summary>
-    [JsonStringEnumMemberName("placed")]
-    Placed,
+    /// <summary>The items are reserved, and the customer has not been charged yet.</summary>
+    [JsonStringEnumMemberName("placed")] Placed,
 
     /// <summary>The items are reserved, and the payment gateway has yet to report the result of the payment.</summary>
-    [JsonStringEnumMemberName("awaitingPayment")]
-    AwaitingPayment,
+    [JsonStringEnumMemberName("awaitingPayment")] AwaitingPayment,
 
     /// <summary>The order is paid.</summary>
-    [JsonStringEnumMemberName("confirmed")]
-    Confirmed,
+    [JsonStringEnumMemberName("confirmed")] Confirmed,
 
-    /// <summary>The payment was declined, and the items were returned to stock.</summary>
-    [JsonStringEnumMemberName("rejected")]
-    Rejected,
+    /// <summary>The payment was declined, and the items return to stock.</summary>
+    [JsonStringEnumMemberName("rejected")] Rejected,
 
-    /// <summary>The order was not paid in time, and the items were returned to stock.</summary>
-    [JsonStringEnumMemberName("cancelled")]
-    Cancelled,
+    /// <summary>The order was not paid in time, and the items return to stock.</summary>
+    [JsonStringEnumMemberName("cancelled")] Cancelled,
 
-    /// <summary>The payment arrived after the order was cancelled, and was refunded.</summary>
-    [JsonStringEnumMemberName("refunded")]
-    Refunded,
+    /// <summary>The payment arrived after the order had ended, and was refunded.</summary>
+    [JsonStringEnumMemberName("refunded")] Refunded,
 }
 
+/// <summary>The payment gateway has authorized a payment (true), has declined it (false), or does not know yet (null).</summary>
+internal sealed record PaymentResult(string OrderId, bool? IsAuthorised = null);
+
+/// <summary>The time for an order's payment has passed.</summary>
+internal sealed record PaymentOverdue(string OrderId);
+
+/// <summary>A payment has arrived for an order that has ended.</summary>
+internal sealed record RefundRequested(string OrderId);
+
+/// <summary>The payment gateway has refunded a payment.</summary>
+internal sealed record PaymentRefunded;
+
+/// <summary>A status that an order has reached.</summary>
+internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
+
 /// <summary>
-/// Represents an order, and creates its hash in Redis, its event, its email and its JSON. To add a property, add it to this file, to
-/// <see cref="PlaceOrderRequest"/> and, if other services need it, to <see cref="OrderPlaced"/>.
+/// An order, and the state machine of its life. To add a property, add it here, to <see cref="OrderView"/> and to
+/// <see cref="Placing.PlaceOrderRequest"/>, and pass it on in <see cref="Placing.OrderPlacement"/>.
 /// </summary>
+/// <param name="OrderId">The order id. It cannot be guessed, because anyone who knows it may read the order.</param>
+/// <param name="UserId">
+/// The customer's id; null if the order was deleted or never placed. Only late events still find such an order.
+/// </param>
+/// <param name="Lines">The ordered products.</param>
+/// <param name="Steps">The history of the order. The last step has the current status.</param>
+/// <param name="DeleteAt">The time at which the record is deleted; null while the order is open.</param>
 internal sealed record Order(
-    string OrderId, string UserId, string Email, IReadOnlyList<OrderedLine> Lines, DateTimeOffset PlacedAt,
-    OrderStatus Status = OrderStatus.Placed, DateTimeOffset? SettledAt = null, DateTimeOffset? MailedAt = null,
-    DateTimeOffset? AwaitingPaymentSince = null, DateTimeOffset? RefundedAt = null)
+    string OrderId, string? UserId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<OrderStep> Steps, DateTimeOffset? DeleteAt = null)
 {
-    /// <summary>Gets the status as it appears in Redis and in JSON.</summary>
-    public string StatusName => JsonNamingPolicy.CamelCase.ConvertName(Status.ToString());
+    [JsonIgnore] public OrderStatus Status => Steps[^1].Status;
 
-    public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
+    [JsonIgnore] public bool IsOpen => Status is Placed or AwaitingPayment;
 
-    /// <summary>Creates an order from a request and the prices of its reserved items.</summary>
-    public static Order From(PlaceOrderRequest request, Reservation reservation, DateTimeOffset now)
-        => new(reservation.OrderId, request.UserId, request.Email, reservation.Lines, now);
+    [JsonIgnore] public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
 
-    /// <summary>Creates the event for other services.</summary>
-    public OrderPlaced ToEvent() => new(OrderId, UserId, Total, Lines);
+    /// <summary>Returns the stand-in for an order that does not exist. Once it is stored, that order can no longer be placed.</summary>
+    public static Order Missing(string orderId, DateTimeOffset now) => new(orderId, null, [], [new(Cancelled, now)]);
 
-    /// <summary>Creates the email about the outcome of the payment.</summary>
-    public EmailRequested ToMail()
+    /// <summary>Returns the order after an event, and the events to publish. Events can arrive twice, late and in any order.</summary>
+    public (Order Next, object[] Events) On(object happened, DateTimeOffset now) => (Status, happened) switch
     {
-        var lines = string.Join('\n', Lines.Select(l => Invariant($"  {l.Quantity} x {l.Sku} at {l.UnitPrice:0.00}")));
-        var total = Invariant($"{Total:0.00}");
-        var (outcome, body) = Status switch
-        {
-            OrderStatus.Confirmed => ("is confirmed", $"Thank you for your order.\n\n{lines}\n\nTotal: {total}\n"),
-            OrderStatus.Cancelled => ("was cancelled",
-                $"Your payment of {total} did not arrive in time, so we cancelled your order:\n\n{lines}\n"),
-            OrderStatus.Refunded => ("was refunded",
-                $"Your payment of {total} arrived after we had cancelled your order, so we refunded it:\n\n{lines}\n"),
-            _ => ("could not be paid",
-                $"Your payment of {total} was declined, so we cancelled your order:\n\n{lines}\n\nNothing was charged.\n"),
-        };
-        return new EmailRequested($"Your order {OrderId} {outcome}", body, OrderId);
-    }
+        (Placed, PaymentResult { IsAuthorised: null }) => (To(AwaitingPayment, now), []),
+        (Placed or AwaitingPayment, PaymentResult { IsAuthorised: true }) => (To(Confirmed, now),
+            [new OrderPaid(OrderId, Lines), Mail("is confirmed", "Thank you for your order.")]),
+        (Placed or AwaitingPayment, PaymentResult { IsAuthorised: false }) => (To(Rejected, now),
+            [Ended(), Mail("could not be paid", "Your payment was declined, so we cancelled your order. Nothing was charged.", true)]),
+        (AwaitingPayment, PaymentOverdue) => (To(Cancelled, now),
+            [Ended(), Mail("was cancelled", "Your payment did not arrive in time, so we cancelled your order.", true)]),
+        (Rejected or Cancelled, PaymentResult { IsAuthorised: true }) => (this, [new RefundRequested(OrderId)]),
+        (Rejected or Cancelled, PaymentRefunded) => (To(Refunded, now),
+            [Mail("was refunded", "Your payment arrived after we had cancelled your order, so we refunded it.")]),
+        (Rejected or Cancelled or Refunded, ReservationOverdue overdue) => (this, [new OrderEnded(OrderId, [overdue.Sku])]),
+        _ => (this, []),
+    };
 
-    /// <summary>Creates the JSON for the customer.</summary>
-    public OrderView ToView() => new(OrderId, Status, UserId, Total, Lines, PlacedAt);
+    public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, Steps[0].At);
 
-    /// <summary>
-    /// Returns the fields and values for the hash <c>order:{ID}</c>. With short names, each one has at most 64 bytes. If any were longer,
-    /// Redis would need twice as much memory for the order.
-    /// </summary>
-    public RedisValue[] ToHash() =>
-    [
-        "user_id", UserId, "email", Email, "status", "placed", "placed_at", PlacedAt.ToUnixTimeMilliseconds(),
-        .. Lines.SelectMany((line, i) => new RedisValue[] { LineField(i), Invariant($"{line.Quantity} {line.UnitPrice} {line.Sku}") }),
-    ];
+    private Order To(OrderStatus status, DateTimeOffset now) => this with { Steps = [.. Steps, new(status, now)] };
 
-    /// <summary>Reads an order from its hash. Returns null if the hash is empty.</summary>
-    /// <exception cref="InvalidDataException">The hash does not contain a valid order.</exception>
-    public static Order? FromHash(string orderId, HashEntry[] hash)
-    {
-        var fields = hash.ToDictionary(field => (string)field.Name!, field => field.Value);
-        if (!fields.ContainsKey("placed_at"))
-        {
-            return null;
-        }
-        try
-        {
-            return new Order(orderId, fields["user_id"]!, fields["email"]!,
-                [.. Enumerable.Range(0, hash.Length).Select(LineField).TakeWhile(fields.ContainsKey)
-                    .Select(field => LineOf(fields[field]!))],
-                TimeIn("placed_at")!.Value, Enum.Parse<OrderStatus>((string)fields["status"]!, ignoreCase: true), TimeIn("settled_at"),
-                TimeIn("mailed_at"), TimeIn("awaiting_payment_since"), TimeIn("refunded_at"));
-        }
-        catch (Exception e) when (e is ArgumentException or FormatException or IndexOutOfRangeException or InvalidCastException
-            or KeyNotFoundException or OverflowException)
-        {
-            throw new InvalidDataException($"Cannot read the order '{orderId}': {e.Message}", e);
-        }
+    private OrderEnded Ended() => new(OrderId, [.. Lines.Select(line => line.Sku)]);
 
-        DateTimeOffset? TimeIn(string field)
-            => fields.TryGetValue(field, out var ms) ? DateTimeOffset.FromUnixTimeMilliseconds((long)ms) : null;
-    }
-
-    private static OrderedLine LineOf(string text)
-    {
-        var parts = text.Split(' ', 3);
-        return new OrderedLine(
-            parts[2], int.Parse(parts[0], CultureInfo.InvariantCulture), decimal.Parse(parts[1], CultureInfo.InvariantCulture));
-    }
-
-    private static string LineField(int index) => Invariant($"line:{index + 1}");
-
-    private static string Invariant(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
+    private EmailRequested Mail(string outcome, string text, bool isUnpaid = false) => new(OrderId, $"Your order {OrderId} {outcome}",
+        Invariant($"{text}\n\n{string.Concat(Lines.Select(l => Invariant($"  {l.Quantity} x {l.Sku} at {l.UnitPrice:0.00}\n")))}\nTotal: {Total:0.00}\n"),
+        isUnpaid);
 }
 
 /// <summary>An order as it is returned to the customer.</summary>

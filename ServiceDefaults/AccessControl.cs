@@ -9,13 +9,6 @@ using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authentication.JwtBearer;
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Authorization.Policy;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Routing;
-using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.ServiceDefaults;
@@ -119,6 +112,11 @@ public static class AccessControlExtensions
     /// <summary>Returns the customer ID from the caller's token. Returns null for guests, operators and services.</summary>
     public static string? CustomerId(this ClaimsPrincipal user)
         => user.Has(Permissions.Operator) || user.Has(Permissions.Service) ? null : user.FindFirstValue(Customer);
+
+    /// <summary>Returns an id for the signed-in customer or, for any other caller, for the network address. It reveals neither.</summary>
+    public static string CallerId(this HttpContext context) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(
+        context.User.CustomerId() is { } customer ? $"customer {customer}"
+        : $"address {AddressShares.NetworkOf(context.Connection.RemoteIpAddress ?? IPAddress.None)}")), 0, 12);
 
     internal static void AddAccessControl(this IHostApplicationBuilder builder)
     {

@@ -47,7 +47,7 @@ internal sealed class AddressShares(int places)
 
     // Internet providers assign an entire IPv6 network with a 64-bit prefix to each customer, so all addresses in such a network count as
     // one.
-    private static IPAddress NetworkOf(IPAddress address)
+    public static IPAddress NetworkOf(IPAddress address)
         => address.IsIPv4MappedToIPv6 ? address.MapToIPv4()
             : address.AddressFamily == AddressFamily.InterNetworkV6
                 ? new IPAddress([.. address.GetAddressBytes().AsSpan(0, 8), .. new byte[8]]) : address;

@@ -1,7 +1,5 @@
 using Microsoft.AspNetCore.Authorization;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.OpenApi;
-using Microsoft.Extensions.Hosting;
 using Microsoft.OpenApi;
 using Scalar.AspNetCore;
 
@@ -17,7 +15,6 @@ public static class ApiReference
     /// </summary>
     public static void MapApiReference(this WebApplication app)
     {
-        ArgumentNullException.ThrowIfNull(app);
         app.MapOpenApi().AllowAnonymous();
         if (app.Environment.IsDevelopment())
         {
@@ -29,7 +26,6 @@ public static class ApiReference
     /// <summary>Marks the endpoints that require an API key or a token.</summary>
     public static void Configure(OpenApiOptions options)
     {
-        ArgumentNullException.ThrowIfNull(options);
         options.AddDocumentTransformer((document, _, _) =>
         {
             document.AddComponent(Scheme, new OpenApiSecurityScheme

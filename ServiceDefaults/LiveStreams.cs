@@ -2,11 +2,7 @@ using System.ComponentModel.DataAnnotations;
 using System.Diagnostics;
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
-using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.HttpResults;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using OpenTelemetry;
 
@@ -43,8 +39,6 @@ public sealed class LiveStreams(IOptions<LiveOptions> options, IHostApplicationL
         HttpResponse response, Func<CancellationToken, IAsyncEnumerable<SseItem<T>>> readAsync)
         where T : class
     {
-        ArgumentNullException.ThrowIfNull(response);
-        ArgumentNullException.ThrowIfNull(readAsync);
         if (_shares.TryTake(response.HttpContext.Connection.RemoteIpAddress) is not { } place)
         {
             return TypedResults.Problem(

@@ -4,13 +4,8 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
-using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Http;
+using AspireRedis.Regions;
 using Microsoft.AspNetCore.Http.HttpResults;
-using Microsoft.AspNetCore.Routing;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Polly;
 
 namespace AspireRedis.ServiceDefaults;
@@ -46,6 +41,8 @@ public static class ProblemDetailsDefaults
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             StatusCodeSelector = exception => exception is BadHttpRequestException bad ? bad.StatusCode
+                : exception is DurabilityNotSupportedException { Durability: Durability.Region } ? StatusCodes.Status422UnprocessableEntity
+                : exception is ArgumentException { ParamName: "cursor" } ? StatusCodes.Status400BadRequest
                 : ExplainUnavailability(exception) is null ? StatusCodes.Status500InternalServerError
                 : StatusCodes.Status503ServiceUnavailable,
             // Only status 500 indicates a bug, which needs a stack trace in the log.
@@ -90,22 +87,28 @@ public static class ProblemDetailsDefaults
         problem.Detail ??= problem.Status switch
         {
             StatusCodes.Status400BadRequest when context.Exception is BadHttpRequestException bad => Explain(bad),
+            StatusCodes.Status400BadRequest when context.Exception is ArgumentException => "'cursor' must be 'next' from another page.",
             StatusCodes.Status401Unauthorized => "Send a valid key or token as 'Authorization: Bearer ...'.",
             StatusCodes.Status403Forbidden => "You are signed in but not allowed to do this.",
             StatusCodes.Status413PayloadTooLarge => $"A request body may have at most {MaxRequestBodySize} bytes.",
             StatusCodes.Status415UnsupportedMediaType => "The request body must be JSON in UTF-8, and its Content-Type application/json.",
+            StatusCodes.Status422UnprocessableEntity => "This shop has no standby region. Omit the header Durability.",
             StatusCodes.Status500InternalServerError => "An internal error occurred. To find the reason, search the service's log for this trace id.",
             _ => context.Exception is { } exception ? ExplainUnavailability(exception) : null,
         };
         if (problem.Status == StatusCodes.Status503ServiceUnavailable)
         {
             http.Response.Headers.RetryAfter = http.Response.Headers.RetryAfter is { Count: > 0 } known ? known : "1";
-            if (context.Exception is RegionNotActiveException standby)
+            // A request that is under way during a switch of regions can fail in many ways. Its retry must go to the other region too.
+            if ((context.Exception as RegionNotActiveException ?? context.Exception?.InnerException) is RegionNotActiveException refusal)
             {
-                problem.Extensions["activeRegion"] = standby.ActiveRegion;
-                problem.Extensions["epoch"] = standby.Epoch;
+                (problem.Extensions["activeRegion"], problem.Extensions["epoch"]) = (refusal.ActiveRegion, refusal.Epoch);
             }
-            else if (context.Exception is { } exception)
+            else if (http.RequestServices.GetService<RegionMonitor>()?.Current is { IsReached: true, IsActive: false } standby)
+            {
+                (problem.Extensions["activeRegion"], problem.Extensions["epoch"]) = (standby.ActiveRegion, standby.Epoch);
+            }
+            if (context.Exception is { } exception and not RegionNotActiveException)
             {
                 http.RequestServices.GetRequiredService<ILoggerFactory>().CreateLogger(typeof(ProblemDetailsDefaults)).LogWarning(
                     "{Method} {Path} was answered with 503: {Reason}", http.Request.Method, http.Request.Path, exception.Message);

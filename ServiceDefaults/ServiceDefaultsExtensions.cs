@@ -1,16 +1,11 @@
 using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
-using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Timeouts;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
-using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Hosting;
 using OpenTelemetry;
 
 namespace AspireRedis.ServiceDefaults;
@@ -26,7 +21,6 @@ public static class ServiceDefaultsExtensions
     /// </summary>
     public static void AddServiceDefaults(this IHostApplicationBuilder builder)
     {
-        ArgumentNullException.ThrowIfNull(builder);
         // Unlike environment variables, files can change while the service runs, for example to replace a password.
         builder.Configuration.AddKeyPerFile("/run/secrets", optional: true, reloadOnChange: true);
         builder.AddTelemetry();
@@ -34,7 +28,7 @@ public static class ServiceDefaultsExtensions
         builder.AddAccessControl();
         builder.AddProblemDetailsDefaults();
         builder.AddRequestLimits();
-        builder.Services.AddSingleton(provider => new WarmUp(provider));
+        builder.AddRedisRegion();
         builder.Services.AddSingleton<Draining>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<Draining>());
         builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [Live]);
@@ -45,8 +39,6 @@ public static class ServiceDefaultsExtensions
     /// </summary>
     public static void UseServiceDefaults(this WebApplication app)
     {
-        ArgumentNullException.ThrowIfNull(app);
-        app.Use(pipeline => app.Services.GetRequiredService<WarmUp>().Pipeline = pipeline);
         app.UseProblemDetailsDefaults();
         app.Use(AcceptHead);
         app.UseRouting();
@@ -63,7 +55,6 @@ public static class ServiceDefaultsExtensions
     /// <summary>Runs the service until it gets SIGTERM, even if this happens before it has started.</summary>
     public static void RunService(this WebApplication app)
     {
-        ArgumentNullException.ThrowIfNull(app);
         var stopping = app.Lifetime.ApplicationStopping;
         try
         {
@@ -139,22 +130,15 @@ public static class ServiceDefaultsExtensions
     internal static bool IsProbe(HttpContext context) => context.Request.Path == "/health" || context.Request.Path == "/alive";
 
     /// <summary>Writes the overall status and, for operators, the result of each check.</summary>
-    private static async Task WriteReportAsync(HttpContext context, HealthReport report)
+    private static Task WriteReportAsync(HttpContext context, HealthReport report) => context.Response.WriteAsJsonAsync(new
     {
-        if (report.Status != HealthStatus.Unhealthy)
+        Status = $"{report.Status}",
+        Checks = !context.User.Has(Permissions.Operator) ? null : report.Entries.ToDictionary(entry => entry.Key, entry => new
         {
-            await context.RequestServices.GetRequiredService<WarmUp>().RunOnceAsync();
-        }
-        await context.Response.WriteAsJsonAsync(new
-        {
-            Status = $"{report.Status}",
-            Checks = !context.User.Has(Permissions.Operator) ? null : report.Entries.ToDictionary(entry => entry.Key, entry => new
-            {
-                Status = $"{entry.Value.Status}", entry.Value.Description,
-                Data = entry.Value.Data.ToDictionary(item => item.Key, item => $"{item.Value}"),
-            }),
-        });
-    }
+            Status = $"{entry.Value.Status}", entry.Value.Description,
+            Data = entry.Value.Data.ToDictionary(item => item.Key, item => $"{item.Value}"),
+        }),
+    });
 
     /// <summary>
     /// Handles HEAD as GET, because <c>MapGet</c> does not accept it. Kestrel omits the body. Live streams still get 405: their response

@@ -1,6 +1,4 @@
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
+using System.Diagnostics;
 using OpenTelemetry;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Resources;
@@ -14,8 +12,7 @@ internal static class TelemetryExtensions
     public static void AddTelemetry(this IHostApplicationBuilder builder)
     {
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
-            .AddAspNetCoreInstrumentation(options => options.Filter = context => !ServiceDefaultsExtensions.IsProbe(context))
-            .AddSource("System.Net.Http"));
+            .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace).AddSource("System.Net.Http").AddProcessor(new Refusals()));
         builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(
             "Microsoft.AspNetCore.Hosting", "Microsoft.AspNetCore.Server.Kestrel", "Microsoft.AspNetCore.RateLimiting", "System.Net.Http",
             "System.Runtime", "Polly"));
@@ -34,6 +31,25 @@ internal static class TelemetryExtensions
         if (string.IsNullOrEmpty(builder.Configuration["OTEL_SERVICE_NAME"]))
         {
             telemetry.ConfigureResource(resource => resource.AddService(builder.Environment.ApplicationName));
+        }
+    }
+
+    // Probes, the files of the page and its live streams would bury the orders. A SKU may contain a dot.
+    private static bool IsWorthATrace(HttpContext context) => !ServiceDefaultsExtensions.IsProbe(context)
+        && context.Request.Path.Value is { } path && !path.EndsWith("stream", StringComparison.Ordinal)
+        && (path.LastIndexOf('/') > 0 || !(path == "/" || Path.HasExtension(path)));
+
+    /// <summary>
+    /// .NET marks every 4xx response of another service as an error, but "sold out" and "unknown SKU" are normal answers.
+    /// </summary>
+    private sealed class Refusals : BaseProcessor<Activity>
+    {
+        public override void OnEnd(Activity data)
+        {
+            if (data.Kind == ActivityKind.Client && data.GetTagItem("http.response.status_code") is 404 or 409)
+            {
+                data.SetStatus(ActivityStatusCode.Unset).SetTag("error.type", null);
+            }
         }
     }
 }

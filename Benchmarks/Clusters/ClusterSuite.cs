@@ -27,7 +27,6 @@ internal sealed class ClusterSuite : ISuite
     private const int Partitions = 8;
 
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan s_orders = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan s_calm = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_frozen = TimeSpan.FromSeconds(10);
 
@@ -132,9 +131,9 @@ internal sealed class ClusterSuite : ISuite
     /// </summary>
     private static async Task<IReadOnlyList<Measurement>> OrdersAsync(int rounds, TimeSpan length)
     {
-        await using var onOne = await OrderSystem.StartAsync(null, "Replica", partitions: 1);
-        await using var divided = await OrderSystem.StartAsync(null, "Replica", Partitions);
-        await using var onMany = await OrderSystem.StartOnClusterAsync("Replica", Partitions);
+        await using var onOne = await OrderSystem.StartAsync(null, partitions: 1);
+        await using var divided = await OrderSystem.StartAsync(null, Partitions);
+        await using var onMany = await OrderSystem.StartOnClusterAsync(Partitions);
         (string Name, OrderSystem System, List<double> Costs)[] all =
             [("Sentinels", onOne, []), ($"Sentinels in {Partitions} partitions", divided, []), ("the cluster", onMany, [])];
         var next = 0;
@@ -168,10 +167,9 @@ internal sealed class ClusterSuite : ISuite
 
         async Task<int> OrderAsync(OrderSystem system)
         {
-            var mails = system.Mails();
             var orders = (await Round.RunAsync(Customers, length,
                 _ => system.OrderAsync(system.Ours, Interlocked.Increment(ref next) % Products))).Count;
-            await system.WaitUntilMailedAsync(mails, orders, s_orders);
+            await system.SettleAsync();
             return orders;
         }
 
@@ -288,13 +286,13 @@ internal sealed class ClusterSuite : ISuite
         public Delivery(RedisDeployment deployment)
         {
             _client = new StreamClient(deployment);
-            _consuming = _client.ConsumeAsync("benchmark:delivery", "g", _ => _handled.TrySetResult(), _stopping.Token);
+            _consuming = _client.ConsumeAsync("{delivery}", "g", _ => _handled.TrySetResult(), _stopping.Token);
         }
 
         public async Task DeliverAsync()
         {
             _handled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-            await _client.Producer.AppendAsync(BenchmarkEvent.Topic("benchmark:delivery"), BenchmarkEvent.Now(_number++));
+            await _client.EventsOf("{delivery}").PublishAsync(BenchmarkEvent.Now(_number++));
             await _handled.Task.WaitAsync(s_bound);
         }
 

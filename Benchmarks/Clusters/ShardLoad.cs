@@ -1,5 +1,4 @@
 using System.Globalization;
-using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover.Cluster;
 using AspireRedis.Topology;
@@ -11,7 +10,7 @@ namespace AspireRedis.Benchmarks.Clusters;
 /// <param name="Wait">The 99th percentile of the time that an order waits for busy shards before the response.</param>
 internal sealed record ShardLoad(double Busiest, TimeSpan Wait)
 {
-    private const int Partitions = 64;
+    private const int PartitionCount = 64;
     private const int Products = 10_000;
 
     // On a Sentinel deployment, an order takes 275 us of the primary's CPU time (docs/benchmarks/orders.md). A cluster is assumed to need
@@ -29,14 +28,14 @@ internal sealed record ShardLoad(double Busiest, TimeSpan Wait)
     public static ShardLoad Simulate(int shards, int perSecond, TimeSpan time)
     {
         var random = new Random(1);
-        var shop = new ShopPartitions(Partitions);
-        var (ofOrders, ofProducts) = (ShardsOf(shop.Orders), ShardsOf(shop.Products));
+        var products = new Partitions("products", PartitionCount);
+        var (ofOrders, ofProducts) = (ShardsOf(new Partitions("orders", PartitionCount)), ShardsOf(products));
         var shardOfProduct = Enumerable.Range(0, Products)
-            .Select(n => ofProducts[shop.Products.NumberOf(string.Create(CultureInfo.InvariantCulture, $"sku-{n}"))]).ToArray();
+            .Select(n => ofProducts[products.NumberOf(string.Create(CultureInfo.InvariantCulture, $"sku-{n}"))]).ToArray();
         var steps = new PriorityQueue<Order, double>();
         for (var at = 0.0; (at += -Math.Log(1 - random.NextDouble()) / perSecond) < time.TotalSeconds;)
         {
-            steps.Enqueue(new Order(shardOfProduct[random.Next(Products)], ofOrders[random.Next(Partitions)]), at);
+            steps.Enqueue(new Order(shardOfProduct[random.Next(Products)], ofOrders[random.Next(PartitionCount)]), at);
         }
         var (free, work) = (new double[shards], new double[shards]);
         var waits = new List<double>(steps.Count);
@@ -57,7 +56,7 @@ internal sealed record ShardLoad(double Busiest, TimeSpan Wait)
         }
         return new ShardLoad(work.Max() / time.TotalSeconds, TimeSpan.FromSeconds(Statistics.Percentile(waits, 0.99)));
 
-        int[] ShardsOf(StreamPartitions partitions) => [.. Enumerable.Range(0, Partitions)
+        int[] ShardsOf(Partitions partitions) => [.. Enumerable.Range(0, PartitionCount)
             .Select(n => KeySlot.Of(partitions.TagOf(n)) * shards / RedisClusterTopology.SlotCount)];
     }
 

@@ -40,7 +40,7 @@ internal static class LiveUpdates
         var browsers = new List<Browser>();
         for (var i = 0; i < Browsers; i++)
         {
-            browsers.Add(await Browser.OpenAsync(http, null));
+            browsers.Add(await Browser.OpenAsync(http));
         }
         await SeeAsync(browsers, 0);
         var times = new List<double>();
@@ -58,12 +58,10 @@ internal static class LiveUpdates
             await Task.Delay(50);
         }
 
-        // Half of the browsers disconnect, and reconnect with the ID of the last event that they received.
+        // Half of the browsers disconnect, and reconnect after more changes.
         var gone = browsers[..(Browsers / 2)];
-        var ids = new List<string?>();
         foreach (var browser in gone)
         {
-            ids.Add(browser.LastEventId);
             await browser.DisposeAsync();
         }
         for (var stock = changes + 1; stock <= changes + 10; stock++)
@@ -72,7 +70,7 @@ internal static class LiveUpdates
         }
         for (var i = 0; i < gone.Count; i++)
         {
-            browsers[i] = await Browser.OpenAsync(http, ids[i]);
+            browsers[i] = await Browser.OpenAsync(http);
         }
         var last = changes + 10;
         var lost = await LostAsync(browsers, last);
@@ -135,16 +133,9 @@ internal static class LiveUpdates
 
         public long SeenAt { get; private set; }
 
-        public string? LastEventId { get; private set; }
-
-        public static async Task<Browser> OpenAsync(HttpClient http, string? lastEventId)
+        public static async Task<Browser> OpenAsync(HttpClient http)
         {
-            using var request = new HttpRequestMessage(HttpMethod.Get, $"/product-stream?sku={Sku}");
-            if (lastEventId is not null)
-            {
-                request.Headers.TryAddWithoutValidation("Last-Event-ID", lastEventId);
-            }
-            var response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+            var response = await http.GetAsync(new Uri("/product-stream", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
             response.EnsureSuccessStatusCode();
             return new Browser(response);
         }
@@ -185,7 +176,7 @@ internal static class LiveUpdates
                 lock (_lock)
                 {
                     _stock = product.RootElement.GetProperty("available").GetInt32();
-                    (LastEventId, SeenAt) = (item.EventId ?? LastEventId, Stopwatch.GetTimestamp());
+                    SeenAt = Stopwatch.GetTimestamp();
                     if (_stock == _awaited)
                     {
                         _seen.TrySetResult();

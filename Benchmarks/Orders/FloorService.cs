@@ -19,6 +19,8 @@ internal static class FloorService
 
     private static readonly RedisScript s_order = RedisScript.Load(typeof(FloorService), "floor-order");
 
+    public static string ProductKey(string sku) => $"floor:product:{sku}";
+
     public static async Task RunAsync(string url, string redis, string? next)
     {
         var builder = WebApplication.CreateSlimBuilder();
@@ -48,7 +50,7 @@ internal static class FloorService
     {
         var id = Guid.CreateVersion7().ToString("N");
         var placing = database.ScriptEvaluateAsync(s_order.Text,
-            [$"product:{{{order.Lines[0].Sku}}}", $"floor:order:{{{id}}}", "floor:events"],
+            [ProductKey(order.Lines[0].Sku), $"floor:order:{{{id}}}", "floor:events"],
             [order.Lines[0].Quantity, order.UserId, order.Email, JsonSerializer.Serialize(order)]);
         var replicas = (long)await database.ExecuteAsync("WAIT", 2, 1000);
         return (await placing).IsNull ? Results.Conflict()
@@ -57,7 +59,7 @@ internal static class FloorService
     }
 }
 
-/// <summary>The request of a customer, as the services beside the shop read it.</summary>
+/// <summary>The request of a customer, as <see cref="FloorService"/> reads it.</summary>
 internal sealed record OrderRequest(string UserId, string Email, OrderRequestLine[] Lines);
 
 /// <summary>The quantity of a product in an <see cref="OrderRequest"/>.</summary>

@@ -16,8 +16,6 @@ internal sealed record OrderRound(IReadOnlyList<double> Times, double PerSecond,
     /// <summary>The number of products that are ordered in turns.</summary>
     public const int Products = 20;
 
-    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
-
     /// <summary>Lets customers order for a given time, and waits until the shop has sent all mails.</summary>
     /// <param name="system">The services.</param>
     /// <param name="url">The endpoint for orders, either of the shop or of a service that sends no mails.</param>
@@ -26,13 +24,12 @@ internal sealed record OrderRound(IReadOnlyList<double> Times, double PerSecond,
     public static async Task<OrderRound> RunAsync(OrderSystem system, Uri url, int customers, TimeSpan length)
     {
         // Without this, the mails and costs of earlier orders would count in this round.
-        await system.WaitUntilMailedAsync(before: 0, orders: 0, s_bound);
-        system.ArchiveMails();
+        await system.SettleAsync();
         var next = 0;
         var (services, before) = (system.ServiceCosts(), await OrderCosts.ReadAsync(system.Server));
         var began = Stopwatch.GetTimestamp();
         var times = await Round.RunAsync(customers, length, _ => system.OrderAsync(url, Interlocked.Increment(ref next) % Products));
-        await system.WaitUntilMailedAsync(before: 0, url == system.Ours ? times.Count : 0, s_bound);
+        await system.SettleAsync();
         var elapsed = Stopwatch.GetElapsedTime(began);
         var after = await OrderCosts.ReadAsync(system.Server);
         double orders = times.Count;

@@ -11,29 +11,29 @@ using StackExchange.Redis;
 namespace AspireRedis.Benchmarks.Orders;
 
 /// <summary>
-/// Runs the shop's services as processes. They use either a primary with two replicas and three Sentinels, with services for comparison
-/// beside them, or a cluster of three primaries with one replica for each.
+/// Runs the shop's services as processes, at durability level Replica. They use either a primary with two replicas and three Sentinels, or
+/// a cluster of three primaries with one replica for each.
 /// </summary>
 internal sealed class OrderSystem : IAsyncDisposable
 {
-    /// <summary>The rate limit of all services in orders per second. No machine reaches it, so no order is refused.</summary>
-    public const int RateLimit = 1_000_000;
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
 
     private readonly IAsyncDisposable _redis;
     private readonly ConnectionMultiplexer _connection;
     private readonly Dictionary<string, string?> _environment;
     private readonly List<ServiceProcess> _services = [];
     private readonly List<System.Diagnostics.Process> _beside = [];
-    private readonly string _mails = Directory.CreateTempSubdirectory("aspire-redis-mail-").FullName;
+    private readonly MailFolder _mails = new();
     private readonly string _inventory = ShopServices.NewUrl();
     private readonly string _orders = ShopServices.NewUrl();
     private readonly string _telemetry = ShopServices.NewUrl();
+    private int _unsettled;
 
     private OrderSystem(IAsyncDisposable redis, string connectionString, IEnumerable<RedisNode> servers, ConnectionMultiplexer connection,
-        string durability, int partitions)
+        int partitions)
     {
         (_redis, _connection) = (redis, connection);
-        Partitions = new ShopPartitions(partitions);
+        (Partitions, Ours) = (new ShopPartitions(partitions), new Uri($"{_orders}/orders"));
         Region = new RegionOptions
         {
             Name = "home",
@@ -47,11 +47,11 @@ internal sealed class OrderSystem : IAsyncDisposable
                 },
             },
         };
-        _environment = ShopServices.Environment(connectionString, [_orders], [_inventory], Directory.CreateDirectory(Outbox).FullName);
-        _environment["Orders__Durability"] = _environment["Reservations__Durability"] = _environment["Mail__Durability"] = durability;
+        _environment = ShopServices.Environment(connectionString, [_orders], [_inventory], _mails.Outbox);
+        _environment["Redis__Durability"] = "Replica";
         _environment["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
-        _environment["RateLimits__orders__TokenLimit"] = _environment["RateLimits__orders__TokensPerPeriod"]
-            = RateLimit.ToString(CultureInfo.InvariantCulture);
+        // No machine reaches this limit, so no order is refused.
+        _environment["RateLimits__orders__TokenLimit"] = _environment["RateLimits__orders__TokensPerPeriod"] = "1000000";
         // There is no load balancer that needs time to notice a shutdown.
         _environment["Drain__For"] = "00:00:00";
         ShopServices.RunAsDeployed(_environment);
@@ -63,13 +63,11 @@ internal sealed class OrderSystem : IAsyncDisposable
 
     public HttpClient Customers { get; }
 
-    public Uri Ours => new($"{_orders}/orders");
+    public Uri Ours { get; }
 
     public Uri Floor { get; private set; } = null!;
 
     public Uri TwoHops { get; private set; } = null!;
-
-    public Uri Peer { get; private set; } = null!;
 
     public IDatabase Database => _connection.GetDatabase();
 
@@ -81,19 +79,16 @@ internal sealed class OrderSystem : IAsyncDisposable
     /// <summary>Gets the options of the region in which the services can run.</summary>
     public RegionOptions Region { get; }
 
-    private string Outbox => Path.Combine(_mails, "outbox");
-
     /// <summary>Starts the services on a Sentinel deployment.</summary>
     /// <param name="suite">The suite that runs the services for comparison, or null to leave them out.</param>
-    /// <param name="durability">The durability level of all services.</param>
     /// <param name="partitions">The number of partitions of the shop's keys.</param>
-    public static async Task<OrderSystem> StartAsync(ISuite? suite, string durability, int partitions)
+    public static async Task<OrderSystem> StartAsync(ISuite? suite, int partitions)
     {
         var redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop()),
             Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
         var primary = redis.Topology.ConnectionStringOf(await redis.CurrentPrimaryAsync());
         var system = new OrderSystem(redis, redis.Topology.ConnectionString, redis.Topology.Servers,
-            await ConnectionMultiplexer.ConnectAsync(primary + ",allowAdmin=true"), durability, partitions);
+            await ConnectionMultiplexer.ConnectAsync(primary + ",allowAdmin=true"), partitions);
         if (suite is not null)
         {
             await system.StartBesideAsync(suite, primary);
@@ -103,26 +98,25 @@ internal sealed class OrderSystem : IAsyncDisposable
     }
 
     /// <summary>Starts the services on a cluster.</summary>
-    public static async Task<OrderSystem> StartOnClusterAsync(string durability, int partitions)
+    public static async Task<OrderSystem> StartOnClusterAsync(int partitions)
     {
         var topology = RedisClusterTopology.Create(new RedisClusterOptions().ForShop());
         var redis = await LocalCluster.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
             deleteDirectory: true);
         var system = new OrderSystem(redis, topology.ConnectionString, topology.Nodes,
-            await ConnectionMultiplexer.ConnectAsync(topology.PlainConnectionString + ",allowAdmin=true"), durability, partitions);
+            await ConnectionMultiplexer.ConnectAsync(topology.PlainConnectionString + ",allowAdmin=true"), partitions);
         await system.StartServicesAsync();
         return system;
     }
 
     private async Task StartBesideAsync(ISuite suite, string primary)
     {
-        var (floor, twoHops, peer) = (ShopServices.NewUrl(), ShopServices.NewUrl(), ShopServices.NewUrl());
+        var (floor, twoHops) = (ShopServices.NewUrl(), ShopServices.NewUrl());
         _beside.Add(Worker.Start(suite, FloorService.Verb, floor, primary));
         _beside.Add(Worker.Start(suite, FloorService.Verb, twoHops, primary, floor));
-        _beside.Add(Worker.Start(suite, PeerService.Verb, peer, primary));
         _beside.Add(Worker.Start(suite, TelemetrySink.Verb, _telemetry));
-        (Floor, TwoHops, Peer) = (new($"{floor}/orders"), new($"{twoHops}/orders"), new($"{peer}/orders"));
-        foreach (var url in (string[])[floor, twoHops, peer, _telemetry])
+        (Floor, TwoHops) = (new($"{floor}/orders"), new($"{twoHops}/orders"));
+        foreach (var url in (string[])[floor, twoHops, _telemetry])
         {
             await Poll.UntilAsync(async token =>
             {
@@ -169,18 +163,18 @@ internal sealed class OrderSystem : IAsyncDisposable
     public async Task AddProductsAsync(int from, int count)
     {
         const int Batch = 10_000;
+        const string Version = "0000000000000001";
         for (var at = from; at < from + count; at += Batch)
         {
-            await Task.WhenAll(Enumerable.Range(at, Math.Min(Batch, from + count - at)).Select(i => Database.HashSetAsync(
-                ShopPartitions.KeyOf("product", Partitions.Products, Sku(i)), Product())));
+            await Task.WhenAll(Enumerable.Range(at, Math.Min(Batch, from + count - at)).Select(Sku).Select(sku => Database.StringSetAsync(
+                $"product:{Partitions.Products.TagOf(sku)}:{sku}",
+                $$"""{{Version}} {"sku":"{{sku}}","name":"Thing","price":9.90,"onHand":1000000,"reserved":0}""")));
         }
-        if (from == 0 && Partitions.Count > 1)
+        if (from == 0 && _beside.Count > 0)
         {
-            // The services for comparison do not support partitions, so their keys have other names.
-            await Task.WhenAll(Enumerable.Range(0, count).Select(i => Database.HashSetAsync($"product:{{{Sku(i)}}}", Product())));
+            await Task.WhenAll(Enumerable.Range(0, count).Select(i => Database.HashSetAsync(
+                FloorService.ProductKey(Sku(i)), [new("price", "9.90"), new("on_hand", 1_000_000)])));
         }
-
-        static HashEntry[] Product() => [new("name", "Thing"), new("price", "9.90"), new("on_hand", 1_000_000), new("reserved", 0), new("fence", 0)];
     }
 
     /// <summary>Places one order and checks that the response has status 201.</summary>
@@ -197,25 +191,17 @@ internal sealed class OrderSystem : IAsyncDisposable
             throw new InvalidOperationException(
                 $"An order was answered with {(int)answer.StatusCode}: {await answer.Content.ReadAsStringAsync()}");
         }
+        if (url == Ours)
+        {
+            Interlocked.Increment(ref _unsettled);
+        }
     }
 
-    /// <summary>Waits until the mails of all orders are written and every consumer group has handled all events.</summary>
-    public async Task WaitUntilMailedAsync(int before, int orders, TimeSpan bound)
+    /// <summary>Waits until each order has its email, and every consumer group has handled all events.</summary>
+    public async Task SettleAsync()
     {
-        await Poll.UntilAsync(_ => Task.FromResult(Mails() - before is var mailed && mailed >= orders ? null : $"{mailed} mails"),
-            bound, $"{orders} mails are written", default);
-        await Poll.UntilAsync(async _ =>
-        {
-            var left = 0L;
-            foreach (var stream in Partitions.Streams)
-            {
-                foreach (var group in await Database.StreamGroupInfoAsync(stream))
-                {
-                    left += group.PendingMessageCount + (group.Lag ?? 0);
-                }
-            }
-            return left == 0 ? null : $"{left} entries are left";
-        }, bound, "every group is done", default);
+        await _mails.TakeAsync(Interlocked.Exchange(ref _unsettled, 0), s_bound);
+        await Poll.UntilAsync(_ => new ShopStreams(Partitions).UnsettledAsync(Database), s_bound, "all events are handled", default);
     }
 
     /// <summary>Returns the processor time of each service so far, in seconds.</summary>
@@ -224,15 +210,6 @@ internal sealed class OrderSystem : IAsyncDisposable
         using var process = System.Diagnostics.Process.GetProcessById(service.ProcessId);
         return (service.Name, process.TotalProcessorTime.TotalSeconds);
     })];
-
-    public int Mails() => Directory.EnumerateFiles(Outbox, "*.eml").Count();
-
-    /// <summary>Empties the mail folder. Otherwise, counting the mails would take longer in each round, and lower its result.</summary>
-    public void ArchiveMails()
-    {
-        Directory.Move(Outbox, Path.Combine(_mails, Path.GetRandomFileName()));
-        Directory.CreateDirectory(Outbox);
-    }
 
     public async ValueTask DisposeAsync()
     {
@@ -248,7 +225,7 @@ internal sealed class OrderSystem : IAsyncDisposable
         Customers.Dispose();
         await _connection.CloseAsync();
         await _redis.DisposeAsync();
-        Directory.Delete(_mails, recursive: true);
+        _mails.Dispose();
     }
 
     private static string Sku(int product) => string.Create(CultureInfo.InvariantCulture, $"P-{product}");

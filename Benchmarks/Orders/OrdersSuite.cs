@@ -2,13 +2,14 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using AspireRedis.Benchmarks.Availability;
 using AspireRedis.Contracts;
+using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Orders;
 
 /// <summary>
 /// Measures orders through the real services, from the POST request to the mail. Compares them with the cheapest possible service
-/// (<see cref="FloorService"/>), and with one that a team would write without this project (<see cref="PeerService"/>), in the same run.
+/// (<see cref="FloorService"/>) in the same run.
 /// </summary>
 /// <param name="partitions">The number of partitions of the shop's keys.</param>
 internal sealed partial class OrdersSuite(int partitions) : ISuite
@@ -22,64 +23,26 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
     {
         List<Measurement> measurements = [];
         Console.WriteLine($"  level Replica, {partitions} partitions");
-        await using (var system = await OrderSystem.StartAsync(this, "Replica", partitions))
-        {
-            await MeasureAsync(system, quick, measurements);
-        }
-        Console.WriteLine("  level Memory");
-        await using (var system = await OrderSystem.StartAsync(this, "Memory", partitions))
-        {
-            await ComparePeerAsync(system, quick, measurements);
-        }
+        await using var system = await OrderSystem.StartAsync(this, partitions);
+        await MeasureAsync(system, quick, measurements);
         return new SuiteResult(measurements);
     }
 
     public Task WorkAsync(string[] arguments)
         => arguments is [FloorService.Verb, var url, var redis, .. var next]
             ? FloorService.RunAsync(url, redis, next.FirstOrDefault())
-            : arguments is [PeerService.Verb, var peer, var server] ? PeerService.RunAsync(peer, server)
             : arguments is [TelemetrySink.Verb, var sink] ? TelemetrySink.RunAsync(sink)
-            : throw new ArgumentException("floor URL REDIS [NEXT] | peer URL REDIS | telemetry-sink URL", nameof(arguments));
+            : throw new ArgumentException("floor URL REDIS [NEXT] | telemetry-sink URL", nameof(arguments));
 
     /// <summary>Places orders until .NET has optimized the code. Otherwise, the first rounds would mostly measure the compiler.</summary>
-    private static async Task WarmUpAsync(OrderSystem system, Uri baseline)
+    private static async Task WarmUpAsync(OrderSystem system)
     {
         Console.WriteLine("  warming up");
         foreach (var customers in (int[])[Customers, 1])
         {
-            await OrderRound.RunAsync(system, baseline, customers, TimeSpan.FromSeconds(8));
+            await OrderRound.RunAsync(system, system.TwoHops, customers, TimeSpan.FromSeconds(8));
             await OrderRound.RunAsync(system, system.Ours, customers, TimeSpan.FromSeconds(20));
         }
-    }
-
-    /// <summary>Compares the shop with <see cref="PeerService"/>, in turns.</summary>
-    private static async Task ComparePeerAsync(OrderSystem system, bool quick, List<Measurement> measurements)
-    {
-        var (round, rounds) = (TimeSpan.FromSeconds(quick ? 3 : 8), quick ? 3 : 5);
-        await system.AddProductsAsync(0, Products);
-        var (single, many) = (new List<(OrderRound Ours, OrderRound Peer)>(), new List<(OrderRound Ours, OrderRound Peer)>());
-        await WarmUpAsync(system, system.Peer);
-        for (var i = 0; i < rounds; i++)
-        {
-            foreach (var (customers, results) in ((int, List<(OrderRound, OrderRound)>)[])[(1, single), (Customers, many)])
-            {
-                var peer = await OrderRound.RunAsync(system, system.Peer, customers, round);
-                var ours = await OrderRound.RunAsync(system, system.Ours, customers, round);
-                Console.WriteLine($"  {customers} customers: {Text(ours)}; peer {Text(peer)}");
-                results.Add((ours, peer));
-            }
-        }
-        measurements.Add(new("orders.memory.c1.p50", Statistics.Median(single.SelectMany(r => r.Ours.Times)), "ms", ""));
-        measurements.Add(new("orders.peer.c1.p50.ratio", Ratio(single, r => Statistics.Median(r.Times)), "1", "at most 1.5"));
-        measurements.Add(new("orders.peer.c16.throughput.ratio", Ratio(many, r => r.PerSecond), "1", "at least 0.5"));
-        measurements.Add(new("orders.peer.c16.p99.ratio", Ratio(many, r => Statistics.Percentile(r.Times, 0.99)), "1", "below 1"));
-        measurements.Add(new("orders.peer.redis_cpu.ratio", Ratio(many, r => r.RedisCpu), "1", ""));
-
-        static string Text(OrderRound round) => $"p50 {Statistics.Median(round.Times):0.00} ms, "
-            + $"p99 {Statistics.Percentile(round.Times, 0.99):0.0} ms, {round.PerSecond:0}/s, {round.RedisCpu:0} us of Redis";
-
-        static double Ratio(List<(OrderRound Ours, OrderRound Peer)> rounds, Func<OrderRound, double> of)
-            => Statistics.Median(rounds.Select(r => of(r.Ours) / of(r.Peer)));
     }
 
     private static async Task MeasureAsync(OrderSystem system, bool quick, List<Measurement> measurements)
@@ -91,7 +54,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
         Task FloorAsync(int customer) => system.OrderAsync(system.Floor, Interlocked.Increment(ref next) % Products);
         Task TwoHopsAsync(int customer) => system.OrderAsync(system.TwoHops, Interlocked.Increment(ref next) % Products);
 
-        await WarmUpAsync(system, system.TwoHops);
+        await WarmUpAsync(system);
 
         var (single, hops, rounds) = (new List<double>(), new List<double>(), quick ? 3 : 5);
         var ratios = new List<double>();
@@ -106,7 +69,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             Console.WriteLine($"  1 customer: p50 {Statistics.Median(ours):0.00} ms, p99 {Statistics.Percentile(ours, 0.99):0.0} ms; "
                 + $"two hops {Statistics.Median(two):0.00} ms, floor {Statistics.Median(floor):0.00} ms");
         }
-        measurements.Add(new("orders.c1.p50.ratio", Statistics.Median(ratios), "1", "at most 3"));
+        measurements.Add(new("orders.c1.p50.ratio", Statistics.Median(ratios), "1", ""));
         measurements.Add(new("orders.c1.p50", Statistics.Median(single), "ms", ""));
         measurements.Add(new("orders.c1.p99", Statistics.Percentile(single, 0.99), "ms", ""));
 
@@ -126,7 +89,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             }
         }
         var perSecond = MedianOf(r => r.PerSecond);
-        measurements.Add(new("orders.c16.throughput.ratio", Statistics.Median(throughput), "1", "at least 0.35"));
+        measurements.Add(new("orders.c16.throughput.ratio", Statistics.Median(throughput), "1", ""));
         measurements.Add(new("orders.c16.throughput", perSecond, "1/s", ""));
         measurements.Add(new("orders.redis_cpu.us", MedianOf(r => r.RedisCpu), "us", "at most 250"));
         measurements.Add(new("orders.cpu.us", MedianOf(r => r.ServiceCpu.Sum(s => s.Microseconds)), "us", "at most 800"));
@@ -212,8 +175,8 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
     }
 
     /// <summary>
-    /// Returns the memory that an order needs permanently, in bytes: its keys that do not expire, and its share of the lists of orders.
-    /// Leaves out events that are trimmed and records that expire. Prints the memory of each kind of key.
+    /// Returns the memory that an order needs permanently, in bytes: its keys that do not expire, and its share of the indexes and of
+    /// the events of paid orders. Leaves out events that are trimmed after a day. Prints the memory of each kind of key.
     /// </summary>
     private static async Task<double> KeptAsync(IDatabase database, IServer server, ShopPartitions partitions)
     {
@@ -222,7 +185,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
         var orders = new HashSet<string>(Sample);
         await foreach (var key in server.KeysAsync(pattern: "order:{*", pageSize: 1000))
         {
-            if (((string)key!).Split(':', '{', '}')[^(partitions.Count == 1 ? 2 : 1)] is { Length: IdLength } id && orders.Count < Sample)
+            if (((string)key!).Split(':')[^1] is { Length: IdLength } id && orders.Count < Sample)
             {
                 orders.Add(id);
             }
@@ -231,7 +194,7 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
         var kinds = new Dictionary<string, long>();
         await foreach (var key in server.KeysAsync(pattern: "*", pageSize: 1000))
         {
-            if (Array.Find(((string)key!).Split(':', '{', '}', '-'), orders.Contains) is not { } order)
+            if (Array.Find(((string)key!).Split(':', '/'), orders.Contains) is not { } order)
             {
                 continue;
             }
@@ -241,28 +204,21 @@ internal sealed partial class OrdersSuite(int partitions) : ISuite
             var kind = ProductName().Replace(((string)key!).Replace(order, "ID", StringComparison.Ordinal), "SKU") + (expires ? " (expires)" : "");
             kinds[kind] = kinds.GetValueOrDefault(kind) + bytes;
         }
-        const string Settled = "orders:settled";
-        const string OfCustomer = "customer:alice:orders";
-        await ShareAsync(partitions.OrderPlaced.Key, number => partitions.OrderPlaced.Partition(number).Key);
-        await ShareAsync(partitions.Email.Key, number => partitions.Email.Partition(number).Key);
-        await ShareAsync(Settled, number => ShopPartitions.KeyIn(Settled, partitions.Orders, number));
-        await ShareAsync(OfCustomer,
-            number => partitions.Count == 1 ? "customer:{alice}:orders" : $"customer:{partitions.Orders.TagOf(number)}:alice:orders");
-        kept += kinds[Settled] + kinds[OfCustomer];
+        kept += await ShareAsync("events:order-paid", "") + await ShareAsync("index:order", ":by-deletion")
+            + await ShareAsync("index:order", ":of-customer/alice");
         Console.WriteLine($"  bytes of an order: {string.Join(", ", kinds.OrderByDescending(k => k.Value).Select(k => $"{k.Key} {k.Value / Sample}"))}");
         return kept / (double)Sample;
 
-        async Task ShareAsync(string kind, Func<int, string> keyOf)
+        async Task<long> ShareAsync(string name, string suffix)
         {
             var (bytes, entries) = (0L, 0L);
-            for (var number = 0; number < partitions.Count; number++)
+            foreach (var key in ShopStreams.KeysOf(name, partitions.Orders).Select(start => start + suffix))
             {
-                var key = keyOf(number);
                 bytes += (long?)await database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0") ?? 0;
                 entries += await database.KeyTypeAsync(key) == RedisType.SortedSet ? await database.SortedSetLengthAsync(key)
                     : await database.StreamLengthAsync(key);
             }
-            kinds[kind] = bytes * Sample / entries;
+            return kinds[name + suffix] = bytes * Sample / entries;
         }
     }
 

@@ -14,14 +14,13 @@ internal sealed class RegionsSuite : ISuite
     private const int Customers = 16;
 
     private static readonly RedisScript s_exists = RedisScript.Load<RegionsSuite>("exists", repeatable: true);
-    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
 
     public string Name => "regions";
 
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var (round, rounds) = (TimeSpan.FromSeconds(quick ? 4 : 10), quick ? 3 : 7);
-        await using var system = await OrderSystem.StartAsync(this, "Replica", partitions: 1);
+        await using var system = await OrderSystem.StartAsync(this, partitions: 1);
         await system.AddProductsAsync(0, Products);
         var next = 0;
         var costs = new Dictionary<bool, List<(double Cpu, double Scripts)>> { [false] = [], [true] = [] };
@@ -58,10 +57,9 @@ internal sealed class RegionsSuite : ISuite
 
         async Task<int> OrderAsync(TimeSpan length)
         {
-            var mails = system.Mails();
             var orders = (await Round.RunAsync(Customers, length,
                 _ => system.OrderAsync(system.Ours, Interlocked.Increment(ref next) % Products))).Count;
-            await system.WaitUntilMailedAsync(mails, orders, s_bound);
+            await system.SettleAsync();
             return orders;
         }
 

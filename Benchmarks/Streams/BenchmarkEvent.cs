@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination;
 
 namespace AspireRedis.Benchmarks.Streams;
 
@@ -9,9 +8,6 @@ namespace AspireRedis.Benchmarks.Streams;
 internal sealed record BenchmarkEvent(string OrderId, string UserId, decimal TotalCost, long At)
 {
     public const string AtField = "at";
-
-    public static StreamTopic<BenchmarkEvent> Topic(string key)
-        => new(key, "benchmark-event", 1, BenchmarkEventJson.Default.BenchmarkEvent);
 
     public static BenchmarkEvent Now(long number) => new($"order-{number}", "88", 49.90m, System.Diagnostics.Stopwatch.GetTimestamp());
 }

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
@@ -11,8 +10,8 @@ namespace AspireRedis.Benchmarks.Streams;
 /// <summary>Compares scheduled events with a bare sorted set, and with the delayed jobs of the npm package <c>bullmq</c>.</summary>
 internal sealed class SchedulesSuite : ISuite
 {
+    private const string Key = "{scheduled}";
     private const string BareKey = "bare";
-    private static readonly StreamTopic<BenchmarkEvent> s_topic = BenchmarkEvent.Topic("scheduled");
 
     public string Name => "schedules";
 
@@ -35,7 +34,7 @@ internal sealed class SchedulesSuite : ISuite
         using var stopping = new CancellationTokenSource();
         var delays = new ConcurrentQueue<double>();
         var consuming = client.ConsumeAsync(
-            s_topic.Key, "g", e => delays.Enqueue(Stopwatch.GetElapsedTime(e.At).TotalMilliseconds), stopping.Token);
+            Key, "g", e => delays.Enqueue(Stopwatch.GetElapsedTime(e.At).TotalMilliseconds), stopping.Token);
         await ScheduleAsync(client, 0);
         var idle = await CommandsAsync(client, window);
         await DelayAsync(client, count);
@@ -68,7 +67,7 @@ internal sealed class SchedulesSuite : ISuite
     }
 
     private static Task ScheduleAsync(StreamClient client, int number)
-        => client.Producer.ScheduleAsync(s_topic, BenchmarkEvent.Now(number), TimeSpan.FromHours(1), Id(number));
+        => client.EventsOf(Key).ScheduleAsync(BenchmarkEvent.Now(number), TimeSpan.FromHours(1), Id(number));
 
     private static Task<bool> AddAsync(StreamClient client, int number)
         => client.Database.SortedSetAddAsync(
@@ -94,8 +93,8 @@ internal sealed class SchedulesSuite : ISuite
         for (var n = 1; n <= count && await timer.WaitForNextTickAsync(); n++)
         {
             var value = BenchmarkEvent.Now(n);
-            await client.Producer.ScheduleAsync(
-                s_topic, value with { At = value.At + Stopwatch.Frequency }, TimeSpan.FromSeconds(1), Id(n));
+            await client.EventsOf(Key).ScheduleAsync(
+                value with { At = value.At + Stopwatch.Frequency }, TimeSpan.FromSeconds(1), Id(n));
         }
     }
 

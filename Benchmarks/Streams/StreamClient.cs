@@ -1,44 +1,48 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination;
-using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Streams;
 
-/// <summary>
-/// Represents a client process with a producer and consumer groups, with the same connection settings as the shop's services.
-/// </summary>
-internal sealed class StreamClient : IAsyncDisposable
+/// <summary>Represents a client process that publishes and handles events at level Memory. Each key must have a hash tag.</summary>
+/// <param name="deployment">The deployment, which is disposed with the client.</param>
+internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposable
 {
-    /// <summary>Initializes a new instance that uses an existing deployment. Disposing the client also disposes the deployment.</summary>
-    public StreamClient(RedisDeployment deployment)
-    {
-        Deployment = deployment;
-        Producer = new StreamProducer(Deployment, TimeProvider.System);
-    }
+    private readonly ConcurrentDictionary<string, ServiceProvider> _publishers = new();
 
-    public IDatabase Database => Deployment.Database;
+    public IDatabase Database => deployment.Database;
 
-    public RedisDeployment Deployment { get; }
-
-    public StreamProducer Producer { get; }
+    public RedisDeployment Deployment => deployment;
 
     public static async Task<StreamClient> ConnectAsync(string connectionString)
         => new(await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(connectionString)));
 
-    /// <summary>Consumes events with the library's default options until <paramref name="stopping"/> is cancelled.</summary>
-    public Task ConsumeAsync(string key, string group, Action<BenchmarkEvent> handle, CancellationToken stopping)
-        => new ConsumerGroup<BenchmarkEvent>(
-            Deployment, BenchmarkEvent.Topic(key), new ConsumerGroupOptions<BenchmarkEvent> { Group = group }, new Handler(handle),
-            TimeProvider.System, NullLogger<ConsumerGroup<BenchmarkEvent>>.Instance).RunAsync(stopping);
+    public IEventPublisher EventsOf(string key)
+        => _publishers.GetOrAdd(key, static (key, client) => client.Configure(key).Services.BuildServiceProvider(), this)
+            .GetRequiredService<IEventPublisher>();
 
-    public async ValueTask DisposeAsync() => await Deployment.DisposeAsync();
-
-    private sealed class Handler(Action<BenchmarkEvent> handle) : IStreamHandler<BenchmarkEvent>
+    /// <summary>Runs a scoped handler with the library's default options until <paramref name="stopping"/> is cancelled.</summary>
+    public async Task ConsumeAsync(string key, string group, Action<BenchmarkEvent> handle, CancellationToken stopping)
     {
-        public Task<HandlerResult> HandleAsync(StreamMessage<BenchmarkEvent> message, CancellationToken cancellationToken)
+        await using var services = Configure(key).AddHandler<BenchmarkEvent, Handler>(group).Services.AddSingleton(handle)
+            .BuildServiceProvider();
+        var consumers = services.GetRequiredService<ConsumerGroupService>();
+        await consumers.StartAsync(stopping);
+        await consumers.ExecuteTask!;
+    }
+
+    public ValueTask DisposeAsync() => deployment.DisposeAsync();
+
+    private RedisCoordinationBuilder Configure(string key) => new ServiceCollection().AddSingleton(deployment).AddRedisCoordinationCore()
+        .Configure(options => options.Durability = Durability.Memory).ConfigureEvent<BenchmarkEvent>(events => events.Stream = key);
+
+    private sealed class Handler(Action<BenchmarkEvent> handle) : IEventHandler<BenchmarkEvent>
+    {
+        public Task HandleAsync(BenchmarkEvent message, EventContext context, CancellationToken cancellationToken)
         {
-            handle(message.Value);
-            return Task.FromResult(HandlerResult.Handled);
+            handle(message);
+            return Task.CompletedTask;
         }
     }
 }

@@ -38,7 +38,7 @@ internal static class StreamDelivery
     private static async Task<List<double>> RoundAsync(ISuite suite, StreamClient client, string connectionString, string kind,
         TimeSpan window)
     {
-        var key = $"delivery:{kind}";
+        var key = $"{{delivery:{kind}}}";
         var warmUp = (int)(s_warmUp.TotalSeconds * PerSecond);
         var count = warmUp + (int)(window.TotalSeconds * PerSecond);
         await client.Database.KeyDeleteAsync(key);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Streams;
 
@@ -9,7 +10,7 @@ namespace AspireRedis.Benchmarks.Streams;
 /// </summary>
 internal static class StreamDrain
 {
-    private const string Key = "backlog";
+    private const string Key = "{backlog}";
     private const int Batch = 100;
     private const int FillChunk = 5000;
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
@@ -39,14 +40,17 @@ internal static class StreamDrain
 
     private static async Task FillAsync(StreamClient client, int backlog)
     {
-        using var template = client.Producer.PrepareAppend(BenchmarkEvent.Topic(Key), BenchmarkEvent.Now(0));
-        if (template.Fields[0] != StreamFields.EventId)
+        await client.EventsOf(Key).PublishAsync(BenchmarkEvent.Now(0));
+        RedisValue[] fields =
+            [.. (await client.Database.StreamRangeAsync(Key))[0].Values.SelectMany(field => new[] { field.Name, field.Value })];
+        await client.Database.KeyDeleteAsync(Key);
+        if (fields[0] != StreamFields.EventId)
         {
             throw new InvalidOperationException("The script that fills the backlog expects the event ID in the first field.");
         }
         for (var first = 0; first < backlog; first += FillChunk)
         {
-            await client.Deployment.EvaluateAsync(s_fill, [Key], [first, Math.Min(FillChunk, backlog - first), .. template.Fields]);
+            await client.Deployment.EvaluateAsync(s_fill, [Key], [first, Math.Min(FillChunk, backlog - first), .. fields]);
         }
     }
 

@@ -6,7 +6,7 @@ namespace AspireRedis.Benchmarks.Streams;
 /// <summary>Measures the memory of a consumer process over a long run at 1,000 events per second.</summary>
 internal static class StreamMemory
 {
-    private const string Key = "memory";
+    private const string Key = "{memory}";
     // Ignores the warm-up, during which the runtime still compiles code and adjusts the heap size. Any later growth is considered a leak.
     private const double WarmUpShare = 0.2;
 

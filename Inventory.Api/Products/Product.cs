@@ -1,5 +1,6 @@
 using System.ComponentModel.DataAnnotations;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Inventory.Products;
 
@@ -27,7 +28,7 @@ public sealed record StockRequest(
 /// <param name="Name">The display name.</param>
 /// <param name="Price">The price of one item.</param>
 /// <param name="OnHand">The number of items in the warehouse, including reserved ones.</param>
-/// <param name="Reserved">The number of items that are reserved for orders.</param>
+/// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
 public sealed record Product(string Sku, string Name, decimal Price, long OnHand, long Reserved)
 {
     /// <summary>Gets the number of items that can currently be sold.</summary>
@@ -38,3 +39,22 @@ public sealed record Product(string Sku, string Name, decimal Price, long OnHand
 /// <param name="Products">The products.</param>
 /// <param name="Next">The cursor for the next page, or null if this is the last page.</param>
 internal sealed record ProductPage(IReadOnlyList<Product> Products, string? Next);
+
+/// <summary>A delivery or a stock count that has been recorded. The id is <c>SKU/KIND/ID</c>.</summary>
+internal sealed record StockChange(int Quantity);
+
+/// <summary>The channel message that announces a change of a product.</summary>
+internal sealed record ProductChanged(string Sku);
+
+internal static class ProductExtensions
+{
+    /// <summary>The index of all products. All scores are equal, so it is ordered by SKU.</summary>
+    public const string BySku = "by-sku";
+
+    /// <summary>Stores a product, and announces the change to the browsers.</summary>
+    public static void Save(this IRedisTransaction tx, Product product)
+    {
+        tx.Set(product.Sku, product);
+        tx.Send(new ProductChanged(product.Sku));
+    }
+}

@@ -1,34 +1,23 @@
 using System.Net.ServerSentEvents;
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
 
 namespace AspireRedis.Inventory.Products;
 
-/// <summary>
-/// Sends all products to browsers first, and then each product that has changed. Reads the products four times a second, and shares the
-/// result among all browsers that are connected to this instance.
-/// </summary>
-internal sealed class ProductFeed(ProductStore store, TimeProvider clock)
+/// <summary>Sends the first 1,000 products to browsers, and then each one that has changed.</summary>
+internal sealed class ProductFeed(IRedisStore store) : LiveView<ProductChanged, Page<KeyValuePair<string, Product>>>(
+    _ => ProductExtensions.BySku, index => store.ListAsync<Product>(index, count: 1000))
 {
-    private const int MaxProducts = 1000;
-
-    private static readonly TimeSpan s_interval = TimeSpan.FromMilliseconds(250);
-
-    private readonly SharedRead<ProductPage> _products = new(s_interval, () => store.ListAsync(null, MaxProducts, CancellationToken.None));
-
-    public Task<ProductPage> GetAsync(CancellationToken cancellationToken) => _products.GetAsync(cancellationToken);
-
     public async IAsyncEnumerable<SseItem<Product>> ReadAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var sent = new Dictionary<string, Product>();
-        while (true)
+        await foreach (var page in WatchAsync(ProductExtensions.BySku, cancellationToken))
         {
-            foreach (var product in (await GetAsync(cancellationToken)).Products.Where(p => sent.GetValueOrDefault(p.Sku) != p))
+            foreach (var (sku, product) in page.Items.Where(item => sent.GetValueOrDefault(item.Key) != item.Value))
             {
-                sent[product.Sku] = product;
-                yield return new SseItem<Product>(product, "product");
+                yield return new SseItem<Product>(sent[sku] = product, "product");
             }
-            await Task.Delay(s_interval, clock, cancellationToken);
         }
     }
 }

@@ -1,25 +1,16 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using AspireRedis.Inventory.Reservations;
-using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Inventory.Sales;
 
-/// <summary>
-/// Implements the consumer group <c>sales</c>, which counts the sold items of each product and removes the deadlines of their reservations.
-/// </summary>
-internal sealed class SalesProjection(
-    DurableWriter writer, ProductKeys keys, IOptions<ReservationOptions> options) : IStreamHandler<OrderPlaced>
-{
-    private static readonly RedisScript s_count = RedisScript.Load<SalesProjection>("count-sales", repeatable: true);
+/// <summary>The number of items of a product that were sold. The id is the SKU.</summary>
+internal sealed record ProductSales(string Sku, long UnitsSold);
 
-    public async Task<HandlerResult> HandleAsync(StreamMessage<OrderPlaced> message, CancellationToken cancellationToken)
-    {
-        var order = message.Value;
-        await Task.WhenAll(order.Lines.Select(line => writer.WriteBatchedAsync(s_count,
-            [keys.Product(line.Sku), keys.Reservation(order.OrderId, line.Sku), keys.DeadlinesOf(line.Sku)],
-            [line.Quantity, (long)options.Value.RetentionPeriod.TotalMilliseconds, ReservationStore.Member(order.OrderId, line.Sku)],
-            options.Value.Durability, cancellationToken)));
-        return HandlerResult.Handled;
-    }
+/// <summary>Counts the sold items of each product. If an event is delivered twice, the library skips the repeated transactions.</summary>
+internal sealed class SalesProjection(IRedisStore store) : IEventHandler<OrderPaid>
+{
+    public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
+        => Task.WhenAll(message.Lines.Select(line => store.TransactAsync(async tx => tx.Set(
+            line.Sku, new ProductSales(line.Sku, line.Quantity + ((await tx.GetAsync<ProductSales>(line.Sku))?.UnitsSold ?? 0))),
+            cancellationToken)));
 }

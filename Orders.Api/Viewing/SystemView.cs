@@ -20,9 +20,9 @@ internal sealed class SystemView
     // Short, so that the page quickly shows that Redis does not respond.
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
 
-    private readonly LeaseInspector _leases;
-    private readonly DeploymentInspector _deployment;
-    private readonly StreamGroups _groups;
+    private readonly ILeaseInspector _leases;
+    private readonly IDeploymentInspector _deployment;
+    private readonly IConsumerGroups _groups;
     private readonly ShopPartitions _partitions;
     private readonly RegionMonitor? _region;
     private readonly SharedRead<IReadOnlyList<string>> _skus;
@@ -30,8 +30,8 @@ internal sealed class SystemView
     private SystemSnapshot _latest = new(false, [], [], [], null, null, null);
 
     public SystemView(
-        LeaseInspector leases, DeploymentInspector deployment, StreamGroups groups, ShopPartitions partitions, InventoryClient inventory,
-        RegionMonitor? region = null)
+        ILeaseInspector leases, IDeploymentInspector deployment, IConsumerGroups groups, ShopPartitions partitions,
+        InventoryClient inventory, RegionMonitor? region = null)
     {
         (_leases, _deployment, _groups, _partitions, _region) = (leases, deployment, groups, partitions, region);
         _skus = new(TimeSpan.FromSeconds(5), () => inventory.FindSkusAsync(MaxLeases));
@@ -76,11 +76,10 @@ internal sealed class SystemView
         try
         {
             var servers = _deployment.DescribeShardsAsync();
-            var groups = Task.WhenAll(DescribeAsync(_partitions.OrderPlaced), DescribeAsync(_partitions.Email));
+            var groups = _groups.ListAsync();
             var shards = (await servers.WaitAsync(s_timeout)).Where(shard => shard.Status is not null).ToList();
-            return new SystemSnapshot(shards.Count > 0, await DescribeLeasesAsync(),
-                [.. (await groups.WaitAsync(s_timeout)).SelectMany(topic => topic)], [.. shards.SelectMany(ServersOf)],
-                shards.FirstOrDefault()?.Status!.Sentinels,
+            return new SystemSnapshot(shards.Count > 0, await DescribeLeasesAsync(), await groups.WaitAsync(s_timeout),
+                [.. shards.SelectMany(ServersOf)], shards.FirstOrDefault()?.Status!.Sentinels,
                 _deployment.LastFailover is { } f ? new FailoverView(f.IsPlanned ? "switchover" : "failover", f.From, f.To, f.At, f.IsOver,
                     f.Blackout?.TotalMilliseconds) : null,
                 _region?.Current is { } r ? new RegionView(r.Region, r.IsActive, r.ActiveRegion, r.Epoch) : null);
@@ -103,18 +102,10 @@ internal sealed class SystemView
             // Inventory.Api is unavailable.
             return _latest.Leases;
         }
-        var leases = await _leases.DescribeAsync(skus.Select(_partitions.StockLeaseOf)).WaitAsync(s_timeout);
+        var leases = await _leases.DescribeAsync(skus.Select(_partitions.StockLockOf)).WaitAsync(s_timeout);
         return [.. leases.Zip(skus, (lease, sku) => new LeaseView(sku, lease.Resource,
             lease.Holder?[..Math.Min(8, lease.Holder.Length)], lease.FencingToken, lease.Waiting, lease.LastFencingToken))];
     }
-
-    private async Task<IEnumerable<GroupView>> DescribeAsync<T>(StreamTopic<T> topic)
-        where T : class
-        => await Task.WhenAll((await _groups.NamesAsync(topic)).Select(async name =>
-        {
-            var group = await _groups.DescribeAsync(topic, name);
-            return new GroupView(topic.Key, name, group?.Lag, group?.Pending ?? 0, group?.Consumers ?? 0, group?.DeadLetters ?? 0);
-        }));
 
     private static IEnumerable<ServerView> ServersOf(ShardStatus shard)
     {
@@ -128,13 +119,11 @@ internal sealed class SystemView
 
 /// <summary>The response for <c>GET /system</c>. If Redis is unreachable, the other properties may be outdated.</summary>
 internal sealed record SystemSnapshot(
-    bool IsRedisReached, IReadOnlyList<LeaseView> Leases, IReadOnlyList<GroupView> Groups, IReadOnlyList<ServerView> Servers,
-    int? Sentinels, FailoverView? Failover, RegionView? Region);
+    bool IsRedisReached, IReadOnlyList<LeaseView> Leases, IReadOnlyList<ConsumerGroupStatus> Groups,
+    IReadOnlyList<ServerView> Servers, int? Sentinels, FailoverView? Failover, RegionView? Region);
 
 /// <summary>A product's lease. The holder is the beginning of the ID of the process that holds the lease.</summary>
 internal sealed record LeaseView(string Sku, string Lease, string? Holder, long? FencingToken, long Waiting, long LastFencingToken);
-
-internal sealed record GroupView(string Stream, string Group, long? Lag, long Pending, long Consumers, long DeadLetters);
 
 internal sealed record ServerView(string Address, string Role, string State, long? LagBytes, int? Shard, string? Slots);
 

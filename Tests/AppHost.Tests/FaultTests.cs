@@ -83,7 +83,7 @@ public sealed class FaultTests(StartedAppHost host)
                 var span = (await host.SpansAsync()).First(s => s.Name == "redis failover"
                     && StartedAppHost.Tag(s.Text, "redis.failover.planned") is "true");
                 Assert.Contains("first-success", span.Text, StringComparison.Ordinal);
-                Assert.Contains("redis.failovers", host.MetricsSeen);
+                Assert.Contains("redis.failovers", host.MetricPeaks.Keys);
             },
             "the dashboard has received the switchover's span", StartedAppHost.Bound);
     }

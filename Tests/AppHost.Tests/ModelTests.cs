@@ -5,6 +5,7 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Redis;
 using Aspire.Hosting.Testing;
+using AspireRedis.Contracts;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Containers;
 using AspireRedis.Testing;
@@ -81,13 +82,9 @@ public sealed class ModelTests
         Assert.Single(app.Resources.OfType<RedisInsightResource>());
         Assert.Empty(app.Resources.OfType<RedisSentinelResource>());
         Assert.Empty(app.Resources.OfType<IRedisNodeResource>());
-        foreach (var (service, setting) in new[]
+        foreach (var service in ShopService.All.Select(service => service.Name))
         {
-            ("orders-api", "Orders__Durability"), ("inventory-api", "Reservations__Durability"),
-                ("notifications-worker", "Mail__Durability"),
-        })
-        {
-            Assert.Equal("Memory", (await SettingsAsync(app, service))[setting]);
+            Assert.Equal("", (await SettingsAsync(app, service))["Redis__Durability"]);
             Assert.Contains(app.Resources.Single(r => r.Name == service).Annotations.OfType<WaitAnnotation>(), w => w.Resource == redis);
         }
     }
@@ -126,7 +123,6 @@ public sealed class ModelTests
     [Theory]
     [InlineData("Redis:Topology is 'ring'; it must be sentinel, single or cluster", "--Redis:Topology=ring")]
     [InlineData("Redis:Regions requires Redis:Topology 'sentinel', but it is 'cluster'", "--Redis:Topology=cluster", "--Redis:Regions=true")]
-    [InlineData("Orders:Partitions is 1, but Redis:Topology 'cluster' needs", "--Redis:Topology=cluster", "--Orders:Partitions=1")]
     [InlineData("Orders:Partitions is '0'; it must be a number from 1 to 128", "--Orders:Partitions=0")]
     [InlineData("Redis:Mode must be auto or container", "--Redis:Topology=single", "--Redis:Mode=executable")]
     public async Task An_unknown_topology_and_one_that_the_mode_cannot_run_are_refused_by_their_names(string message,

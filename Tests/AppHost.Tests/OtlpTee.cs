@@ -9,7 +9,7 @@ using Microsoft.Extensions.Primitives;
 namespace AspireRedis.AppHost.Tests;
 
 /// <summary>
-/// A telemetry proxy (OTLP over HTTP, protobuf) between the services and the dashboard. It forwards all data and records the names of the
+/// A telemetry proxy (OTLP over HTTP, protobuf) between the services and the dashboard. It forwards all data and records the values of the
 /// metrics, which the dashboard's API does not provide.
 /// </summary>
 internal sealed class OtlpTee : IAsyncDisposable
@@ -17,14 +17,13 @@ internal sealed class OtlpTee : IAsyncDisposable
     private readonly WebApplication _app;
     private readonly HttpClient _http = new();
     private readonly TaskCompletionSource<Uri> _dashboard = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly ConcurrentDictionary<string, byte> _metrics = [];
 
     private OtlpTee(WebApplication app) => _app = app;
 
     public string Url => _app.Urls.Single();
 
-    /// <summary>Gets the names of all metrics received so far.</summary>
-    public ICollection<string> Metrics => _metrics.Keys;
+    /// <summary>Gets the highest value of each metric received so far. It is 0 for histograms and fractional metrics.</summary>
+    public ConcurrentDictionary<string, long> Peaks { get; } = [];
 
     public static async Task<OtlpTee> StartAsync()
     {
@@ -54,9 +53,9 @@ internal sealed class OtlpTee : IAsyncDisposable
         var bytes = body.ToArray();
         if (signal == "metrics")
         {
-            foreach (var name in MetricNames(bytes))
+            foreach (var (name, value) in MetricsIn(bytes))
             {
-                _metrics.TryAdd(name, 0);
+                Peaks.AddOrUpdate(name, value, (_, peak) => Math.Max(peak, value));
             }
         }
 
@@ -79,16 +78,18 @@ internal sealed class OtlpTee : IAsyncDisposable
         using var response = await _http.SendAsync(request);
     }
 
-    /// <summary>Returns the metric names in an ExportMetricsServiceRequest (fields resource_metrics = 1, scope_metrics = 2, metrics = 2,
-    /// name = 1).</summary>
-    private static IEnumerable<string> MetricNames(byte[] request)
+    /// <summary>
+    /// Reads an ExportMetricsServiceRequest. Its field numbers are: resource_metrics 1, scope_metrics 2, metrics 2, name 1, gauge 5, sum 7,
+    /// data_points 1, as_int 6.
+    /// </summary>
+    private static IEnumerable<(string Name, long Value)> MetricsIn(byte[] request)
         => from resource in Field(request, 1)
            from scope in Field(resource, 2)
            from metric in Field(scope, 2)
-           from name in Field(metric, 1)
-           select Encoding.UTF8.GetString(name.Span);
+           let values = Field(metric, 5).Concat(Field(metric, 7)).SelectMany(data => Field(data, 1)).SelectMany(point => Field(point, 6))
+           select (Encoding.UTF8.GetString(Field(metric, 1)[0].Span), values.Select(v => BitConverter.ToInt64(v.Span)).Append(0).Max());
 
-    /// <summary>Returns all values of a length-delimited field in a protobuf message.</summary>
+    /// <summary>Returns all values of a length-delimited or 64-bit field in a protobuf message.</summary>
     private static List<ReadOnlyMemory<byte>> Field(ReadOnlyMemory<byte> message, int wanted)
     {
         var found = new List<ReadOnlyMemory<byte>>();
@@ -101,14 +102,11 @@ internal sealed class OtlpTee : IAsyncDisposable
                 case 0:
                     Varint(message.Span, ref position);
                     break;
-                case 1:
-                    position += 8;
-                    break;
                 case 5:
                     position += 4;
                     break;
                 default:
-                    var length = (int)Varint(message.Span, ref position);
+                    var length = (tag & 7) == 1 ? 8 : (int)Varint(message.Span, ref position);
                     if ((int)(tag >> 3) == wanted)
                     {
                         found.Add(message.Slice(position, length));

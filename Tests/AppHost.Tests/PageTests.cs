@@ -81,7 +81,7 @@ public sealed class PageTests(StartedAppHost host, Chromium chromium) : IClassFi
         await host.PutAsync("page-lamp", 5);
         await using var opened = await OpenAsync();
         var page = opened.Page;
-        var lease = page.Locator("#leases tbody tr", new() { HasText = "inventory_lock:{page-lamp}" });
+        var lease = page.Locator("#leases tbody tr", new() { HasText = "inventory_lock:{products:0}/page-lamp" });
         await Expect(lease.Locator("td").First).ToContainTextAsync("free");
 
         await page.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("page-lamp");
@@ -96,7 +96,7 @@ public sealed class PageTests(StartedAppHost host, Chromium chromium) : IClassFi
 
         foreach (var group in new[] { "payments", "sales", "mailers" })
         {
-            var row = page.Locator("#groups tbody tr", new() { HasText = group });
+            var row = page.Locator("#groups tbody tr", new() { HasText = group }).First;
             // After all events are handled, the group has no lag and no pending entries.
             await Expect(row.Locator("td").Nth(0)).ToHaveTextAsync("0");
             await Expect(row.Locator("td").Nth(1)).ToHaveTextAsync("0");

@@ -1,4 +1,4 @@
-using Aspire.Hosting.Dotnet;
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
 using System.Net.Http.Headers;
@@ -6,6 +6,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using Aspire.Hosting.Dotnet;
 using Aspire.Hosting.Testing;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
@@ -39,7 +40,8 @@ public sealed class StartedAppHost : IAsyncLifetime
 
     public string RunDirectory => _directory.Path;
 
-    public ICollection<string> MetricsSeen => _tee!.Metrics;
+    /// <inheritdoc cref="OtlpTee.Peaks"/>
+    public ConcurrentDictionary<string, long> MetricPeaks => _tee!.Peaks;
 
     public HttpClient Orders { get; private set; } = null!;
 

@@ -1,3 +1,6 @@
+using System.Globalization;
+using System.Text.Json.Nodes;
+using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Testing;
 using Xunit;
 
@@ -24,6 +27,7 @@ public sealed class TelemetryTests(StartedAppHost host)
                 var trace = spans.Where(s => s.Trace == traceId).ToArray();
                 Assert.Equal(["inventory-api", "notifications-worker", "orders-api"], trace.Select(s => s.Service).Distinct().Order());
                 Assert.Contains(trace, s => s.Name.StartsWith("process email_stream", StringComparison.Ordinal));
+                Assert.Contains(trace, s => s.Text.Contains("inventory_lock:", StringComparison.Ordinal));
             },
             "the dashboard has received the complete trace", StartedAppHost.Bound);
         await Eventually.HoldsAsync(
@@ -33,19 +37,46 @@ public sealed class TelemetryTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task Lock_and_stream_metrics_are_exported()
+    public async Task Commands_show_waiters_lag_pending_entries_and_a_failover()
     {
-        await host.PutAsync("metrics-chair", 1);
-        await host.MailedAsync(await host.PlaceAsync("92", "metrics-chair"));
-        await Eventually.HoldsAsync(
-            () =>
-            {
-                Assert.Superset(
-                    new HashSet<string> { "redis.lock.acquisitions", "redis.lock.wait.duration", "redis.lock.hold.duration",
-                    "redis.stream.lag", "redis.stream.pending" },
-                    host.MetricsSeen.ToHashSet());
-                return Task.CompletedTask;
-            },
-            "the dashboard has received the metrics", StartedAppHost.Bound);
+        host.MetricPeaks.Clear();
+        Assert.Equal("3 of 50 buyers got one of the 3 sofas.", await host.CommandAsync("orders-api", "sale"));
+        await UntilPeakAsync("redis.lock.waiters", 1);
+        Assert.Contains("redis.lock.wait.duration", host.MetricPeaks.Keys);
+
+        await DisturbWorkerUntilAsync("stop-consumer", "redis.stream.lag");
+        await DisturbWorkerUntilAsync("slow-consumer", "redis.stream.pending");
+
+        var primary = StartedAppHost.Property(await UntilReplicatedAsync(), "redis.primary")!;
+        var crashedAt = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        await host.CommandAsync("redis", "crash-primary");
+        await host.MailedAsync(await host.PlaceAsync("92", "lamp"));
+        await Eventually.TrueAsync(async () => (await host.SpansAsync()).Any(s => s.Name == "redis failover" && EndOf(s.Text) > crashedAt),
+            "the dashboard has received the failover's span", StartedAppHost.Bound);
+        await UntilPeakAsync("redis.failovers", 1);
+        await host.CommandAsync(primary, "start");
+        await host.ShownAsync(primary, s => s.ResourceType == "Redis replica" && StartedAppHost.Property(s, "redis.link") == "up");
+        await UntilReplicatedAsync();
+
+        static long EndOf(string span)
+            => long.Parse(JsonNode.Parse(span)!["endTimeUnixNano"]!.ToString(), CultureInfo.InvariantCulture) / 1_000_000;
     }
+
+    private async Task DisturbWorkerUntilAsync(string command, string metric)
+    {
+        host.MetricPeaks.Clear();
+        using var enough = new CancellationTokenSource();
+        var running = host.App.ResourceCommands.ExecuteCommandAsync("notifications-worker", command, enough.Token);
+        await UntilPeakAsync(metric, 8);
+        await enough.CancelAsync();
+        await running;
+        // Later tests need a worker that has started again.
+        await host.MailedAsync(await host.PlaceAsync("92", "lamp"));
+    }
+
+    private Task<CustomResourceSnapshot> UntilReplicatedAsync()
+        => host.ShownAsync("redis", s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "2 of 2");
+
+    private Task UntilPeakAsync(string metric, long least) => Eventually.TrueAsync(
+        () => host.MetricPeaks.GetValueOrDefault(metric) >= least, $"{metric} has reached {least}", StartedAppHost.Bound);
 }

@@ -102,6 +102,13 @@ public sealed class CheckerTests
     public void Items_set_aside_for_no_order_are_seen()
         => AssertKinds(s_good with { Held = [.. s_good.Held, new("table", "b", 2)] }, ViolationKind.ItemsNotGivenBack);
 
+    [Theory]
+    [InlineData(2, 0)]
+    [InlineData(0, 2)]
+    public void Paid_items_that_still_count_as_reserved_or_unpaid_are_seen(int reserved, int unpaid)
+        => AssertKinds(s_good with { Products = [s_good.Products[0], s_good.Products[1] with { Reserved = reserved, Unpaid = unpaid }] },
+        ViolationKind.ItemsStillReserved);
+
     [Fact]
     public void A_missing_mail_is_seen()
         => AssertKinds(s_good with { Mails = [.. s_good.Mails.Where(m => m.OrderId != "b")] }, ViolationKind.MissingMail);

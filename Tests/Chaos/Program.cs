@@ -4,6 +4,7 @@ using AspireRedis.Chaos.LockHistory;
 using AspireRedis.Chaos.Regions;
 using AspireRedis.Chaos.Report;
 using AspireRedis.Chaos.Soak;
+using AspireRedis.Chaos.TransactionHistory;
 using AspireRedis.Tool;
 
 if (args is ["region-drill", .. var drill])
@@ -13,6 +14,10 @@ if (args is ["region-drill", .. var drill])
 if (args is ["lock-history", .. var history])
 {
     return await LockHistoryProgram.RunAsync(history);
+}
+if (args is ["transaction-history", .. var transactions])
+{
+    return await TransactionHistoryProgram.RunAsync(transactions);
 }
 if (args is ["soak", .. var soak])
 {

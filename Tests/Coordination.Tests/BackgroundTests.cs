@@ -31,12 +31,8 @@ public sealed class BackgroundTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         s_request.Value = "request";
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("ambient:stream"), new() { Group = "g" }, async (_, _) =>
-        {
-            await SeeAsync();
-            return HandlerResult.Handled;
-        });
-        await client.AppendNumbersAsync("ambient:stream", 0, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{ambient:stream}"), new() { Group = "g" }, (_, _) => SeeAsync());
+        await client.AppendNumbersAsync("{ambient:stream}", 0, 1);
 
         Assert.Null(await _seen.Task.WaitAsync(Eventually.DefaultBound));
     }

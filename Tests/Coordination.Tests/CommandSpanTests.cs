@@ -84,12 +84,12 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("seldom"), new() { Group = "g" });
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{seldom}"), new() { Group = "g" });
         await (await client.Leases.AcquireAsync("seldom:lease")).DisposeAsync();
 
         foreach (var name in (string[])["redis.failovers", "redis.lock.lost", "redis.lock.fence.rejections", "redis.stream.dead_lettered"])
         {
-            Assert.Contains((name, 0d), telemetry.Values);
+            await Eventually.TrueAsync(() => telemetry.Values.Contains((name, 0d)), $"{name} is reported as zero");
         }
     }
 

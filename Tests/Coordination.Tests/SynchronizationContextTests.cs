@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Tests.PubSub;
+using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 
@@ -38,12 +39,12 @@ public sealed class SynchronizationContextTests(RedisFixture redis) : IClassFixt
         Assert.Null(Wait(leases.TryAcquireAsync("blocking", TimeSpan.FromMilliseconds(50))));
         Wait(lease.DisposeAsync().AsTask());
         Wait(deployment.RunAsync("blocking:key", database => database.StringSetAsync("blocking:key", 1), repeatable: true));
-        Wait(new StreamProducer(deployment, TimeProvider.System)
-            .AppendAsync(Numbered.Topic("blocking:stream"), new Numbered(1)));
+        var client = new TestClient(deployment, TimeProvider.System);
+        Wait(client.PublishAsync(Numbered.Topic("blocking:stream"), new Numbered(1)));
         var subscription = Wait(new TestChannel(deployment, "blocking").SubscribeAsync(new Listener()));
         Wait(subscription.DisposeAsync().AsTask());
         Wait(leases.DisposeAsync().AsTask());
-        Wait(deployment.DisposeAsync().AsTask());
+        Wait(client.DisposeAsync().AsTask());
     }
 
     private static T Wait<T>(Task<T> task) => task.GetAwaiter().GetResult();

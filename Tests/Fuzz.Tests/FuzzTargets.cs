@@ -26,7 +26,6 @@ internal static class FuzzTargets
         new CursorTarget(),
         new DeadLetterTarget(),
         new InventoryHttpTarget(),
-        new OrderTarget(),
         new OrdersHttpTarget(),
         new ReplicationInfoTarget(),
         new RespTarget(),
@@ -43,9 +42,9 @@ internal static class FuzzTargets
     /// <summary>Gets the assemblies to instrument. Instrumentation shows afl-fuzz which code an input executes.</summary>
     public static IReadOnlyList<Assembly> Assemblies { get; } =
     [
-        typeof(ChaosOptions).Assembly, typeof(ConsumerConfiguration).Assembly, typeof(DeadLetters).Assembly, typeof(InventoryApi).Assembly,
+        typeof(ChaosOptions).Assembly, typeof(ConsumerSettings).Assembly, typeof(IDeadLetters).Assembly, typeof(InventoryApi).Assembly,
         typeof(OrdersApi).Assembly, typeof(Policies).Assembly, typeof(RedisTopology).Assembly, typeof(RegionConfiguration).Assembly,
-        typeof(Topics).Assembly,
+        typeof(ShopPartitions).Assembly,
     ];
 
     /// <exception cref="ArgumentException">No target has this name.</exception>

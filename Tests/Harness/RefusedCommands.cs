@@ -25,7 +25,7 @@ public static class RefusedCommands
                 foreach (var entry in (object?[])(await server.ExecuteAsync(default, "ACL", "LOG", "128"))!)
                 {
                     var fields = ((object?[])entry!).Chunk(2).ToDictionary(f => (string)f[0]!, f => f[1]?.ToString());
-                    if (ShopRedisUsers.All.Any(u => u.Name == fields["username"]) && !s_dispensable.Contains(fields["object"]!)
+                    if (ShopService.All.Any(service => service.User == fields["username"]) && !s_dispensable.Contains(fields["object"]!)
                         // In a cluster, StackExchange.Redis writes to a key with a random binary name to detect whether a node is a
                         // replica.
                         && !fields["object"]!.Any(c => !char.IsAscii(c) || char.IsControl(c))

@@ -25,9 +25,7 @@ public static class ShopKeys
     private static string? KeyFor(HttpRequestMessage request) => request.RequestUri!.AbsolutePath switch
     {
         "/orders" when request.Method == HttpMethod.Post => null,
-        "/closures" => Service,
-        var path when path.StartsWith("/reservations/", StringComparison.Ordinal) || path.EndsWith("/closure", StringComparison.Ordinal)
-            => Service,
+        var path when path.StartsWith("/reservations/", StringComparison.Ordinal) => Service,
         _ => Operator,
     };
 

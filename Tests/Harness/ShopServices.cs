@@ -18,7 +18,7 @@ public static class ShopServices
     private const string ConnectionString = "__ConnectionString";
     private const string PasswordWord = "password=";
 
-    private static readonly RedisUser[] s_redisUsers = [.. ShopRedisUsers.All.Select(u => new RedisUser(u.Name, u.Rules))];
+    private static readonly RedisUser[] s_redisUsers = [.. ShopService.All.Select(s => new RedisUser(s.User, $"{s.Rules}"))];
 
     /// <summary>Gets the password of the Redis user with all permissions.</summary>
     public static string RedisPassword { get; } = RandomNumberGenerator.GetHexString(32, lowercase: true);
@@ -50,6 +50,8 @@ public static class ShopServices
             ["AllowedHosts"] = "localhost;127.0.0.1;127.0.0.2",
             ["Authentication__OperatorKey"] = ShopKeys.Operator,
             ["Authentication__ServiceKey"] = ShopKeys.Service,
+            // All customers of a test have the same address, so they would share one limit for unpaid items.
+            ["Reservations__MaxUnpaidShare"] = "1",
             // Null by default, because the exporter's retries would delay the shutdown if no collector is running.
             ["OTEL_EXPORTER_OTLP_ENDPOINT"] = otlp,
             ["OTEL_EXPORTER_OTLP_PROTOCOL"] = otlp is null ? null : "grpc",
@@ -107,5 +109,5 @@ public static class ShopServices
         => redis.Contains(",user=", StringComparison.Ordinal) ? redis
             : string.Concat(redis.Split(',').Select((word, i) => i == 0 ? word
                 : !word.StartsWith(PasswordWord, StringComparison.Ordinal) ? $",{word}"
-                : new DeploymentUsers(word[PasswordWord.Length..]).LoginOf(ShopRedisUsers.Of(project).Name).Suffix));
+                : new DeploymentUsers(word[PasswordWord.Length..]).LoginOf(ShopService.All.Single(s => s.Project == project).User).Suffix));
 }

@@ -45,8 +45,8 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
         Assert.Equal("All are handled.", output[^1]);
         Assert.Equal(
             [
-                "Appended Bremen.", "Appended Kiel.", "Appended Ulm.",
                 "Handled Bremen, delivery 1.", "Handled Kiel, delivery 2.", "Handled Ulm, delivery 1.", "Kiel failed.",
+                "Published Bremen.", "Published Kiel.", "Published Ulm.",
             ],
             output.SkipLast(1).Order(StringComparer.Ordinal));
     }

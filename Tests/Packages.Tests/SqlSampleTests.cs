@@ -12,7 +12,7 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
 {
     private const string FencingDatabase = "sample_fencing";
     private const string OutboxDatabase = "sample_outbox";
-    private const string Events = "sample:items-sold";
+    private const string Events = "events:item-sold:{default}";
 
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(4);
 
@@ -62,7 +62,7 @@ public sealed partial class SqlSampleTests(RedisFixture redis, PostgresFixture p
         await using var next = Start("SqlOutbox");
         await next.WaitForOutputAsync(string.Create(CultureInfo.InvariantCulture, $"Number = {sold + 1} "));
 
-        var events = (await database.StreamRangeAsync(Events)).DistinctBy(e => e["event_id"]).Select(e => (int)e["Number"]).ToList();
+        var events = (await database.StreamRangeAsync(Events)).DistinctBy(e => e["event_id"]).Select(e => (int)e["number"]).ToList();
         Assert.Equal(Enumerable.Range(events[0], events.Count), events);
     }
 

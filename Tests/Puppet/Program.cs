@@ -1,3 +1,4 @@
+using AspireRedis.Puppet.Banking;
 using AspireRedis.Puppet.Contending;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.Jobs;
@@ -26,6 +27,9 @@ switch (args)
     case ["port"]:
         await HoldingCommands.PortAsync();
         break;
+    case ["bank", .. var rest]:
+        await BankCommand.RunAsync(rest);
+        break;
     case ["contend", .. var rest]:
         await ContendCommand.RunAsync(rest);
         break;
@@ -44,7 +48,7 @@ switch (args)
         await RegionCommands.AgentAsync(rest);
         break;
     default:
-        Console.Error.WriteLine("lease | queue | permits | consume | child | port | contend | stream-worker | partitions | job | "
+        Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
             + "region-operator | region-agent");
         return 2;
 }

@@ -33,7 +33,8 @@ public sealed partial class SourceTreeTests
     [Fact]
     public void Every_project_is_in_the_solution()
     {
-        var projects = SourceTree.Files(".csproj").ToList();
+        // Only a benchmark builds this project, so that nobody else has to download its packages.
+        var projects = SourceTree.Files(".csproj").Except(["Benchmarks/SqlShop/SqlShop.csproj"]).ToList();
         Assert.NotEmpty(projects);
         var solution = string.Join('\n', SourceTree.Lines("AspireRedis.sln")).Replace('\\', '/');
         AssertNone(projects.Where(path => !solution.Contains($"\"{path}\"", StringComparison.Ordinal)));

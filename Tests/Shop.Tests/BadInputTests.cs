@@ -130,27 +130,29 @@ public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixtu
 
     public static TheoryData<string, string, int, string> BadReservations { get; } = new()
     {
-        { "bad-1", """{"lines":[{"sku":"no-such-sku","quantity":1}]}""", 404, "no-such-sku" },
-        { "bad-2", """{"lines":[{"sku":"SKU","quantity":0}]}""", 400, "lines[0].quantity" },
-        { "bad-3", """{"lines":[{"sku":"SKU","quantity":-3}]}""", 400, "lines[0].quantity" },
-        { "bad-4", """{"lines":[{"sku":"SKU","quantity":1001}]}""", 400, "lines[0].quantity" },
-        { "bad-5", """{"lines":[{"sku":"SKU","quantity":5000000000}]}""", 400, "$.lines[0].quantity" },
-        { "bad-6", """{"lines":[{"sku":"SKU"}]}""", 400, "lines[0].quantity" },
-        { "bad-7", """{"lines":[{"quantity":1}]}""", 400, "lines[0].sku" },
-        { "bad-8", """{"lines":[{"sku":"a b","quantity":1}]}""", 400, "lines[0].sku" },
-        { "bad-9", """{"lines":[{"sku":"SKU","quantity":1},null]}""", 400, "lines" },
-        { "...", """{"lines":[{"sku":"SKU","quantity":1}]}""", 400, "orderId" },
-        { "bad-17", """{"lines":[{"sku":"SKU","quantity":"1"}]}""", 400, "$.lines[0].quantity" },
-        { "bad-18", """{"lines":[{"sku":"SKU","quantity":1}],"lines":[]}""", 400, "$.lines" },
-        { "bad-19", """{"lines":[{"sku":"SKU","quantity":1}],"urgent":true}""", 400, "$.urgent" },
-        { "bad-10", """{"lines":[{"sku":"SKU","quantity":1},{"sku":"SKU","quantity":1}]}""", 400, "lines" },
-        { "bad-11", """{"lines":[]}""", 400, "lines" },
-        { "bad-12", """{"lines":null}""", 400, "lines" },
+        { "bad-1", """{"holder":"h","lines":[{"sku":"no-such-sku","quantity":1}]}""", 404, "no-such-sku" },
+        { "bad-2", """{"holder":"h","lines":[{"sku":"SKU","quantity":0}]}""", 400, "lines[0].quantity" },
+        { "bad-3", """{"holder":"h","lines":[{"sku":"SKU","quantity":-3}]}""", 400, "lines[0].quantity" },
+        { "bad-4", """{"holder":"h","lines":[{"sku":"SKU","quantity":1001}]}""", 400, "lines[0].quantity" },
+        { "bad-5", """{"holder":"h","lines":[{"sku":"SKU","quantity":5000000000}]}""", 400, "$.lines[0].quantity" },
+        { "bad-6", """{"holder":"h","lines":[{"sku":"SKU"}]}""", 400, "lines[0].quantity" },
+        { "bad-7", """{"holder":"h","lines":[{"quantity":1}]}""", 400, "lines[0].sku" },
+        { "bad-8", """{"holder":"h","lines":[{"sku":"a b","quantity":1}]}""", 400, "lines[0].sku" },
+        { "bad-9", """{"holder":"h","lines":[{"sku":"SKU","quantity":1},null]}""", 400, "lines" },
+        { "...", """{"holder":"h","lines":[{"sku":"SKU","quantity":1}]}""", 400, "orderId" },
+        { "bad-17", """{"holder":"h","lines":[{"sku":"SKU","quantity":"1"}]}""", 400, "$.lines[0].quantity" },
+        { "bad-18", """{"holder":"h","lines":[{"sku":"SKU","quantity":1}],"lines":[]}""", 400, "$.lines" },
+        { "bad-19", """{"holder":"h","lines":[{"sku":"SKU","quantity":1}],"urgent":true}""", 400, "$.urgent" },
+        { "bad-10", """{"holder":"h","lines":[{"sku":"SKU","quantity":1},{"sku":"SKU","quantity":1}]}""", 400, "lines" },
+        { "bad-11", """{"holder":"h","lines":[]}""", 400, "lines" },
+        { "bad-12", """{"holder":"h","lines":null}""", 400, "lines" },
+        { "bad-20", """{"lines":[{"sku":"SKU","quantity":1}]}""", 400, "holder" },
+        { "bad-21", """{"holder":"a/b","lines":[{"sku":"SKU","quantity":1}]}""", 400, "holder" },
         { "bad-13", "{}", 400, "lines" },
         { "bad-14", "null", 400, "body" },
         { "bad-15", "", 400, "body" },
-        { "bad-16", """{"lines":"SKU"}""", 400, "$.lines" },
-        { "bad%20id", """{"lines":[{"sku":"SKU","quantity":1}]}""", 400, "orderId" },
+        { "bad-16", """{"holder":"h","lines":"SKU"}""", 400, "$.lines" },
+        { "bad%20id", """{"holder":"h","lines":[{"sku":"SKU","quantity":1}]}""", 400, "orderId" },
     };
 
     public async Task InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5, price: 10);
@@ -160,15 +162,15 @@ public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixtu
         => Assert.Equal(new ProductState(_sku, "Chair", 10, 5), await _shop.Inventory.GetFromJsonAsync<ProductState>($"/products/{_sku}"));
 
     [Theory]
-    [InlineData("region", 422, "standby region", "urn:aspireredis:problem:durability-not-supported")]
-    [InlineData("memory", 400, "'region'", null)]
-    [InlineData("region, region", 400, "'region'", null)]
-    public async Task A_durability_that_is_not_to_be_had_is_refused(string level, int status, string reason, string? type)
+    [InlineData("region", 422, "standby region")]
+    [InlineData("memory", 400, "'region'")]
+    [InlineData("region, region", 400, "'region'")]
+    public async Task A_durability_that_is_not_to_be_had_is_refused(string level, int status, string reason)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(_sku)) };
         request.Headers.Add("Durability", level);
         using var response = await _shop.Orders.SendAsync(request);
-        var problem = await response.AssertProblemAsync((HttpStatusCode)status, type);
+        var problem = await response.AssertProblemAsync((HttpStatusCode)status);
         Assert.Contains(reason, problem.Messages(), StringComparison.Ordinal);
     }
 
@@ -206,7 +208,6 @@ public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixtu
     [InlineData("PUT", "products/SKU", "application/json; charset=bogus")]
     [InlineData("PUT", "products/SKU", "application/json; charset=\"bogus\"")]
     [InlineData("PUT", "reservations/bad-20", "application/json; charset=bogus")]
-    [InlineData("PUT", "reservations/bad-20/return", "application/json; charset=bogus")]
     public async Task A_body_of_another_content_type_is_answered_415(string method, string path, string? contentType)
     {
         using var request = new HttpRequestMessage(new HttpMethod(method), $"/{path.Replace("SKU", _sku, StringComparison.Ordinal)}")

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using AspireRedis.Coordination.Switchover;
-using AspireRedis.LocalServers;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
@@ -15,7 +14,7 @@ public sealed class ClusterShopFixture() : OwnShopFixture(() => ShopSystem.Start
     // The payments are delayed, because their scheduled events must be in the same slot as the order. The timeout is long enough for a
     // shard's only replica to restart.
     [
-        .. PartitionedShopSuite.Settings, new("Orders__PaymentDelay", "00:00:00.1"),
+        PartitionedShopSuite.Setting, new("Orders__PaymentDelay", "00:00:00.1"),
         new("Redis__DurableWriter__AcknowledgeTimeout", "00:00:10"),
     ]));
 
@@ -26,21 +25,6 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
     private const int SlotsAtATime = 4;
 
     private readonly ShopSystem _shop = fixture.Shop;
-
-    [Fact]
-    [Trait("Category", "Long")]
-    public async Task A_service_without_partitions_does_not_start()
-    {
-        await using var empty = await LocalCluster.StartAsync(
-            RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0 }), Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
-
-        var error = await Assert.ThrowsAnyAsync<Exception>(() => _shop.StartAnotherAsync(ShopSystem.OrdersApi,
-            new KeyValuePair<string, string?>("ConnectionStrings__redis", empty.Topology.ConnectionString),
-            new KeyValuePair<string, string?>("Orders__Partitions", "1")));
-
-        Assert.Contains("Orders:Partitions is 1, but a Redis Cluster needs more partitions", error.ToString(), StringComparison.Ordinal);
-    }
 
     [Fact]
     [Trait("Category", "Long")]
@@ -77,7 +61,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
         await _shop.Cluster.WaitUntilWholeAsync();
         var sku = await _shop.NewProductAsync(stock: 100_000);
         // All orders need this shard, because it stores the product's stock.
-        var slot = HashSlots.Of($"product:{{products:{HashSlots.Crc16(sku) % Partitions}}}:{sku}");
+        var slot = HashSlots.Of(_shop.Partitions.Products.TagOf(sku));
         await using var load = new OrderLoad(_shop, sku);
         await load.ReachAsync(20);
         var primary = await _shop.Cluster.PrimaryOfAsync(slot);
@@ -123,9 +107,10 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
     {
         // Makes the test's own connection discover the new primary immediately. Otherwise, this could take up to a minute.
         await _shop.Database.Multiplexer.ConfigureAsync();
-        await _shop.AssertConfirmedAndMailedOnceAsync(load.Placed, ShopSystem.LongBound);
-        var orders = (await _shop.EntriesAsync(ShopSystem.OrderEvents)).Count(e => e["lines"].Contains($"\"{sku}\"", StringComparison.Ordinal));
-        await _shop.WaitForUnitsSoldAsync(sku, orders, ShopSystem.LongBound);
+        await _shop.AssertConfirmedAndMailedOnceAsync(load.Placed);
+        var orders = (await Task.WhenAll(_shop.StreamsOf(ShopSystem.OrderEvents).Select(stream => _shop.Database.StreamRangeAsync(stream))))
+            .SelectMany(entries => entries).Count(e => $"{e["lines"]}".Contains($"\"{sku}\"", StringComparison.Ordinal));
+        await _shop.WaitForUnitsSoldAsync(sku, orders);
         // Items from failed requests may stay reserved until their deadline has passed.
         Assert.InRange(await _shop.StockAsync(sku), 100_000 - orders - load.Failures.Count, 100_000 - orders);
     }

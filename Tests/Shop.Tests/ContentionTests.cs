@@ -100,7 +100,7 @@ public sealed class ContentionTests(ShopFixture fixture) : IClassFixture<ShopFix
         // Only customers whose order was accepted receive an email.
         Assert.Equal(
             accepted.Keys.Select(order => order.Email).Order(),
-            _shop.ReadMails().Values.Select(mail => mail.To.Mailboxes.Single().Address)
+            _shop.ReadMails().Select(mail => mail.To)
                 .Where(to => to.EndsWith($"@{sku}.example.org", StringComparison.Ordinal)).Order());
         Assert.Equal(0, await _shop.StockAsync(sku));
         Assert.Equal(stock, await _shop.UnitsSoldAsync(sku));

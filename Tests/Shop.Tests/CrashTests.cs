@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Http.Json;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 using StackExchange.Redis;
@@ -23,7 +22,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
         doomed.Process.Kill();
 
         // The killed consumer has read the event, but not acknowledged it.
-        var pending = await _shop.Database.StreamPendingAsync(ShopSystem.Mails, "mailers");
+        var pending = await _shop.Database.StreamPendingAsync(_shop.StreamOf(ShopSystem.Mails, answer.OrderId), "mailers");
         Assert.Equal(1, pending.PendingMessageCount);
         Assert.Contains($"-{doomed.Process.ProcessId}-", Assert.Single(pending.Consumers).Name, StringComparison.Ordinal);
         Assert.Empty(_shop.MailsAbout(answer.OrderId));
@@ -73,48 +72,19 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     }
 
     [Fact]
-    public async Task A_payment_whose_service_was_killed_in_the_middle_of_it_is_settled_once_by_another()
-    {
-        // The price exceeds Orders:DeclineAbove, so the payment is declined. The service then requests the return of the items, and this
-        // request hangs.
-        var sku = await _shop.NewProductAsync(stock: 3, price: 20_000);
-        await using var stuck = await StuckInventory.StartAsync(_shop.InventoryUrl);
-        await _shop.OrdersInstance.StopAsync();
-        await using var doomed = await _shop.StartProcessAsync(
-            ShopSystem.OrdersApi, new KeyValuePair<string, string?>("services__inventory-api__http__0", stuck.Url));
-        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku), orders: doomed.Http);
-
-        await stuck.WaitForReturnAsync(ShopSystem.LongBound);
-        doomed.Process.Kill();
-
-        Assert.NotNull(await _shop.Database.SortedSetScoreAsync("orders:unsettled", answer.OrderId));
-        var pending = await _shop.Database.StreamPendingAsync(ShopSystem.OrderEvents, "payments");
-        Assert.Contains($"-{doomed.Process.ProcessId}-", Assert.Single(pending.Consumers).Name, StringComparison.Ordinal);
-        Assert.Equal(2, await _shop.StockAsync(sku));
-
-        await _shop.StartOrdersAsync();
-        await _shop.WaitForStatusAsync(answer.OrderId, "rejected");
-        Assert.Null(await _shop.Database.SortedSetScoreAsync("orders:unsettled", answer.OrderId));
-        await _shop.WaitForMailAsync(answer.OrderId);
-        await _shop.WaitUntilSettledAsync();
-        Assert.Single(await _shop.EntriesAsync(ShopSystem.Mails, answer.OrderId));
-        Assert.Equal(3, await _shop.StockAsync(sku));
-        Assert.Equal(0, await _shop.UnitsSoldAsync(sku));
-    }
-
-    [Fact]
     public async Task Inventory_that_is_killed_between_two_leases_reserves_nothing()
     {
         var sku = ShopSystem.NewSku();
         var (first, second) = ($"{sku}-a", $"{sku}-b");
         await _shop.PutProductAsync(first, stock: 5);
         await _shop.PutProductAsync(second, stock: 5);
-        var orderId = Guid.CreateVersion7().ToString("N");
+        var orderId = ShopSystem.NewOrderId();
+        OrderRequestLine[] lines = [new(first, 1), new(second, 1)];
         await using var doomed = await _shop.StartProcessAsync(ShopSystem.InventoryApi);
         // Acquires the lease with SET NX PX, as a simple client would.
-        var leases = new RedisKey[] { $"inventory_lock:{{{first}}}", $"inventory_lock:{{{second}}}" };
+        var leases = new RedisKey[] { _shop.Partitions.StockLockOf(first), _shop.Partitions.StockLockOf(second) };
         Assert.True(await _shop.Database.StringSetAsync(leases[1], "a test", TimeSpan.FromMinutes(5), When.NotExists));
-        var reserving = PutReservationAsync(doomed.Http, orderId, first, second);
+        var reserving = _shop.ReserveAsync(orderId, lines, doomed.Http);
         await Eventually.TrueAsync(() => _shop.Database.KeyExistsAsync(leases[0]), "Inventory.Api holds the first lease");
         doomed.Process.Kill();
         await Assert.ThrowsAsync<HttpRequestException>(() => reserving);
@@ -122,7 +92,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
         Assert.Equal((5, 5), (await _shop.StockAsync(first), await _shop.StockAsync(second)));
         // Deletes both leases instead of waiting until they expire.
         await _shop.Database.KeyDeleteAsync(leases);
-        using var repeated = await PutReservationAsync(_shop.Inventory, orderId, first, second);
+        using var repeated = await _shop.ReserveAsync(orderId, lines);
         Assert.True(repeated.StatusCode == HttpStatusCode.OK, await repeated.Content.ReadAsStringAsync());
         Assert.Equal((4, 4), (await _shop.StockAsync(first), await _shop.StockAsync(second)));
     }
@@ -187,7 +157,4 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
         }
         await _shop.WaitUntilSettledAsync();
     }
-
-    private static Task<HttpResponseMessage> PutReservationAsync(HttpClient inventory, string orderId, params string[] skus)
-        => inventory.PutAsJsonAsync($"/reservations/{orderId}", new { lines = skus.Select(sku => new { sku, quantity = 1 }) });
 }

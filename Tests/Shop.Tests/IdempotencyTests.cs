@@ -9,24 +9,9 @@ namespace AspireRedis.Shop.Tests;
 
 public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
+    private const string InvalidKey = "urn:aspireredis:problem:idempotency-key-invalid";
+
     private readonly ShopSystem _shop = fixture.Shop;
-
-    [Fact]
-    public async Task A_repetition_gets_the_same_order_and_takes_nothing_more()
-    {
-        var sku = await _shop.NewProductAsync(stock: 5);
-        var key = Guid.NewGuid().ToString();
-
-        var first = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
-        await _shop.AssertConfirmedAndMailedOnceAsync(first.OrderId);
-        var second = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
-
-        Assert.Equal(first.OrderId, second.OrderId);
-        Assert.Equal(first.Total, second.Total);
-        Assert.Equal(4, await _shop.StockAsync(sku));
-        await _shop.WaitUntilSettledAsync();
-        await _shop.AssertConfirmedAndMailedOnceAsync(first.OrderId);
-    }
 
     [Fact]
     public async Task Twenty_repetitions_at_once_are_one_order()
@@ -56,58 +41,71 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         Assert.Equal(HttpStatusCode.Created, second.StatusCode);
         Assert.Equal(first.Headers.Location, second.Headers.Location);
         Assert.Equal(await first.Content.ReadAsStringAsync(), await second.Content.ReadAsStringAsync());
+        await _shop.AssertItemsAsync(sku, available: 4, sold: 1);
+        await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
     }
 
     [Fact]
-    public async Task A_refusal_places_nothing_and_releases_the_key()
+    public async Task Refusal_is_repeated_for_two_minutes_and_then_frees_the_key()
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
-
         using var first = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
         await first.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OutOfStock);
         await _shop.PutProductAsync(sku, stock: 3);
 
-        var placed = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
-        // The key now belongs to this order, so a repeated request must return the same order.
-        Assert.Equal(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
-        Assert.Equal(2, await _shop.StockAsync(sku));
-    }
+        using var second = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
 
-    [Fact]
-    public async Task An_order_of_an_unknown_product_can_be_repeated_when_there_is_one()
-    {
-        var sku = ShopSystem.NewSku();
-        var key = Guid.NewGuid().ToString();
-
-        for (var attempt = 0; attempt < 2; attempt++)
-        {
-            using var response = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
-            await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownSku);
-        }
-        await _shop.PutProductAsync(sku, stock: 1);
-
+        await second.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OutOfStock);
+        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.Zero, TimeSpan.FromMinutes(2));
+        // Simulates the end of the two minutes.
+        await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("claim", key));
         await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
+        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.FromHours(23), TimeSpan.FromHours(24));
     }
 
     [Fact]
-    public async Task Refused_request_returns_the_order_that_its_key_has_placed_meanwhile()
+    public async Task Late_refusal_does_not_free_the_key_of_an_order_that_was_placed_meanwhile()
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
-        await using var inventory = await StuckInventory.StartAsync(_shop.InventoryUrl);
-        await using var slow = await _shop.StartAnotherAsync(
-            ShopSystem.OrdersApi, KeyValuePair.Create("services__inventory-api__http__0", (string?)inventory.Url));
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
         OrderAnswer? placed = null;
         inventory.OnReserved = async _ =>
         {
+            // Simulates a pause of the slow instance, during which its lease on the key expires.
+            await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("lock", key));
             await _shop.PutProductAsync(sku, stock: 1);
             placed = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
         };
 
-        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key, slow.Http);
+        using var late = await _shop.PostOrderAsync(OrderRequest.For(sku), key, slow.Http);
 
-        Assert.Equal(placed?.OrderId, answer.OrderId);
+        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.FromHours(23), TimeSpan.FromHours(24));
+        await late.AssertProblemAsync(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
+    }
+
+    [Fact]
+    public async Task Repeated_key_does_not_restore_a_deleted_order()
+    {
+        var sku = await _shop.NewProductAsync(stock: 2);
+        var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
+        var orderId = (await _shop.PlaceOrderAsync(request, key)).OrderId;
+        await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
+        await _shop.DeleteOrderAsync(orderId);
+
+        using var repeated = await _shop.PostOrderAsync(request, key);
+        // Simulates a crash of the first request, before it could store its response.
+        await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"idempotency-answer:*{orderId}")));
+        using var resumed = await _shop.PostOrderAsync(request, key);
+
+        await repeated.AssertProblemAsync(HttpStatusCode.Gone);
+        await resumed.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.ReservationEnded);
+        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
+        Assert.Empty(await _shop.KeysAsync($"recipient:*{orderId}"));
+        await _shop.AssertItemsAsync(sku, available: 1, sold: 1);
     }
 
     [Fact]
@@ -119,22 +117,6 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         await _shop.WaitForStatusAsync(first.OrderId, "rejected");
 
         Assert.Equal(first, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
-    }
-
-    [Fact]
-    public async Task Key_of_a_refused_order_is_forgotten_within_minutes()
-    {
-        var (placed, refused) = (Guid.NewGuid().ToString(), Guid.NewGuid().ToString());
-        await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)), placed);
-        using var response = await _shop.PostOrderAsync(OrderRequest.For("not-there"), refused);
-        await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownSku);
-
-        Assert.InRange(await TimeToLiveAsync(refused), TimeSpan.Zero, TimeSpan.FromMinutes(2));
-        Assert.InRange(await TimeToLiveAsync(placed), TimeSpan.FromHours(23), TimeSpan.FromHours(24));
-
-        async Task<TimeSpan> TimeToLiveAsync(string key)
-            => (await _shop.Database.KeyTimeToLiveAsync(
-                $"idempotency:{{{Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes($"2:88:{key}")))}}}"))!.Value;
     }
 
     [Fact]
@@ -150,7 +132,7 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         using var joined = await _shop.PostOrderAsync(OrderRequest.For(sku), "one, two");
 
         Assert.StartsWith("HTTP/1.1 400 ", answer, StringComparison.Ordinal);
-        Assert.Contains("idempotencyKey", answer, StringComparison.Ordinal);
+        Assert.Contains(InvalidKey, answer, StringComparison.Ordinal);
         await joined.AssertProblemAsync(HttpStatusCode.BadRequest);
         Assert.Equal(1, await _shop.StockAsync(sku));
     }
@@ -191,8 +173,7 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
 
         using var response = await _shop.PostOrderAsync(OrderRequest.For(sku), key ?? new string('k', 256));
 
-        var problem = await response.AssertProblemAsync(HttpStatusCode.BadRequest);
-        Assert.Equal(["idempotencyKey"], problem.ErrorKeys());
+        await response.AssertProblemAsync(HttpStatusCode.BadRequest, InvalidKey);
         Assert.Equal(1, await _shop.StockAsync(sku));
     }
 
@@ -204,4 +185,10 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         var first = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: sku), key);
         Assert.Equal(first.OrderId, (await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: sku), key)).OrderId);
     }
+
+    private async Task<TimeSpan> TimeToLiveAsync(string key)
+        => (await _shop.Database.KeyTimeToLiveAsync(await RedisKeyOfAsync("claim", key)))!.Value;
+
+    private async Task<string> RedisKeyOfAsync(string kind, string key) => Assert.Single(await _shop.KeysAsync(
+        $"idempotency-{kind}:*{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"2:88:{key}")), 0, 16)}"));
 }

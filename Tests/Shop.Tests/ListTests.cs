@@ -13,34 +13,34 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
     [Fact]
     public async Task Products_are_paged_without_gap_or_repeat_while_others_are_added()
     {
-        var prefix = $"page{Guid.NewGuid():N}-";
-        string[] skus = [.. Enumerable.Range(0, 10).Select(i => $"{prefix}{i * 10:000}")];
+        // These products come before those of all other tests.
+        const string Prefix = "0-";
+        string[] skus = [.. Enumerable.Range(0, 10).Select(i => $"{Prefix}{i * 10:000}")];
         // Creates the products in reverse order.
         foreach (var sku in skus.Reverse())
         {
             await _shop.PutProductAsync(sku, stock: 1);
         }
         List<string> seen = [];
-        var cursor = prefix;
+        string? cursor = null;
         while (true)
         {
             var page = await ProductsAsync(_shop.Inventory, 3, cursor);
-            var own = page.Products.TakeWhile(p => p.Sku.StartsWith(prefix, StringComparison.Ordinal)).Select(p => p.Sku).ToList();
+            var own = page.Products.TakeWhile(p => p.Sku.StartsWith(Prefix, StringComparison.Ordinal)).Select(p => p.Sku).ToList();
             seen.AddRange(own);
             if (own.Count < page.Products.Count || page.Next is null)
             {
                 break;
             }
-            Assert.Equal(own[^1], page.Next);
             // Adds one product before the current position in the list, and one after it.
-            await _shop.PutProductAsync($"{prefix}{(seen.Count * 10) - 15:000}", stock: 1);
-            await _shop.PutProductAsync($"{prefix}{(seen.Count * 10) + 95:000}", stock: 1);
+            await _shop.PutProductAsync($"{Prefix}{(seen.Count * 10) - 15:000}", stock: 1);
+            await _shop.PutProductAsync($"{Prefix}{(seen.Count * 10) + 95:000}", stock: 1);
             cursor = page.Next;
         }
         Assert.Equal(seen.Distinct(), seen);
         Assert.Equal(seen.Order(StringComparer.Ordinal), seen);
         Assert.Empty(skus.Except(seen));
-        var all = await ProductsAsync(_shop.Inventory, 100, prefix);
+        var all = await ProductsAsync(_shop.Orders, 100, null);
         Assert.Equal(new ProductState(skus[0], "Chair", 49.90m, 1), all.Products[0]);
     }
 
@@ -56,11 +56,11 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
         }
         var newestFirst = Enumerable.Reverse(placed).ToList();
 
-        var first = await OrdersAsync(customer, 2);
+        var first = await _shop.ListOrdersAsync(customer, 2);
         await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: customer));
-        // Removes an order from the list, as happens when old orders are deleted.
-        await _shop.Database.SortedSetRemoveAsync($"customer:{{{customer}}}:orders", placed[0]);
-        var second = await OrdersAsync(customer, 2, first.Next);
+        await _shop.WaitForStatusAsync(placed[0], "confirmed");
+        await _shop.DeleteOrderAsync(placed[0]);
+        var second = await _shop.ListOrdersAsync(customer, 2, first.Next);
 
         Assert.Equal(newestFirst[..2], first.Orders.Select(o => o.OrderId));
         Assert.Equal(newestFirst[2..4], second.Orders.Select(o => o.OrderId));
@@ -68,12 +68,12 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
         Assert.All(first.Orders, o => Assert.Equal((customer, 49.90m, sku), (o.UserId, o.Total, Assert.Single(o.Lines).Sku)));
         await Eventually.HoldsAsync(async () =>
         {
-            var all = await OrdersAsync(customer, 100);
+            var all = await _shop.ListOrdersAsync(customer, 100);
             Assert.Equal(5, all.Orders.Count);
             Assert.All(all.Orders, o => Assert.Equal("confirmed", o.Status));
         }, "the list contains the new order and the current statuses");
 
-        Assert.Empty((await OrdersAsync("nobody", 2)).Orders);
+        Assert.Empty((await _shop.ListOrdersAsync("nobody", 2)).Orders);
     }
 
     [Theory]
@@ -99,10 +99,6 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
         Assert.True(problem.ErrorKeys().Contains(reason) || problem.Messages().Contains($"'{reason}'", StringComparison.Ordinal), $"{problem}");
     }
 
-    private static async Task<ProductPageState> ProductsAsync(HttpClient inventory, int limit, string cursor)
-        => (await inventory.GetFromJsonAsync<ProductPageState>($"/products?limit={limit}&cursor={cursor}"))!;
-
-    private async Task<OrderPageState> OrdersAsync(string customer, int limit, string? cursor = null)
-        => (await _shop.Orders.GetFromJsonAsync<OrderPageState>(
-            $"/orders?userId={Uri.EscapeDataString(customer)}&limit={limit}{(cursor is null ? "" : $"&cursor={cursor}")}"))!;
+    private static async Task<ProductPageState> ProductsAsync(HttpClient api, int limit, string? cursor)
+        => (await api.GetFromJsonAsync<ProductPageState>($"/products?limit={limit}{(cursor is null ? "" : $"&cursor={cursor}")}"))!;
 }

@@ -1,5 +1,7 @@
 using System.Net;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 
@@ -19,7 +21,7 @@ public sealed class LiveUpdateTests(ShopFixture fixture) : IClassFixture<ShopFix
             await _shop.PlaceOrderAsync(OrderRequest.For(sku));
             await stream.WaitForAsync(s => s.StocksOf(sku) is [5, 4], "the client receives the new stock");
         }
-        await _shop.WaitForUnitsSoldAsync(sku, 1);
+        await _shop.AssertItemsAsync(sku, available: 4, sold: 1);
         await _shop.PutProductAsync(sku, stock: 9, name: "Stool");
 
         // Uses Orders.Api because the web page does so, too: it is the page's own origin.
@@ -53,12 +55,9 @@ public sealed class LiveUpdateTests(ShopFixture fixture) : IClassFixture<ShopFix
     [Fact]
     public async Task Stream_of_an_old_order_without_a_mail_ends()
     {
-        var sku = await _shop.NewProductAsync(stock: 1);
-        var order = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
-        await _shop.WaitUntilNotedAsMailedAsync(order.OrderId);
-        var key = $"order:{{{order.OrderId}}}";
-        await _shop.Database.HashDeleteAsync(key, "mailed_at");
-        await _shop.Database.HashSetAsync(key, "settled_at", DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds());
+        var then = DateTimeOffset.UtcNow.AddHours(-1);
+        var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, then), new(OrderStatus.Confirmed, then)]);
+        await _shop.OrdersInstance.Get<IRedisStore>().WriteAsync(tx => tx.Set(order.OrderId, order));
 
         using var ended = await EventStream.SendAsync(_shop.Orders, $"/orders/{order.OrderId}/stream", "2");
         Assert.Equal(HttpStatusCode.NoContent, ended.StatusCode);

@@ -26,8 +26,8 @@ public sealed class MimeMessageFactoryTests
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static WeakReference Compose(MimeMessageFactory composer)
     {
-        using var mail = composer.Create(new StreamMessage<EmailRequested>(Topics.Email, "mailers", "1-1", "event", DateTimeOffset.UnixEpoch, 1,
-            new EmailRequested("Your order", "Thank you.", "order")), "a@example.org");
+        var context = new EventContext("event");
+        using var mail = composer.Create(new EmailRequested("order", "Your order", "Thank you."), context, "a@example.org");
         return new WeakReference(mail);
     }
 }

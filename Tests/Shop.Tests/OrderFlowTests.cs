@@ -44,13 +44,12 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
         Assert.Equal([new OrderStateLine(sku, 1, 49.90m)], order.Lines);
 
         var mail = await _shop.WaitForMailAsync(answer.OrderId);
-        Assert.Equal("buyer@example.org", mail.To.Mailboxes.Single().Address);
+        Assert.Equal("buyer@example.org", mail.To);
         Assert.Equal($"Your order {answer.OrderId} is confirmed", mail.Subject);
-        Assert.Contains($"1 x {sku} at 49.90", mail.TextBody, StringComparison.Ordinal);
-        Assert.Contains("49.90", mail.TextBody, StringComparison.Ordinal);
+        Assert.Contains($"1 x {sku} at 49.90", mail.Text, StringComparison.Ordinal);
+        Assert.Contains("Total: 49.90", mail.Text, StringComparison.Ordinal);
 
-        Assert.Equal(0, await _shop.StockAsync(sku));
-        await _shop.WaitForUnitsSoldAsync(sku, 1);
+        await _shop.AssertItemsAsync(sku, available: 0, sold: 1);
     }
 
     [Fact]
@@ -61,16 +60,14 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
         var mail = await _shop.WaitForMailAsync(answer.OrderId);
 
         var placed = Assert.Single(await _shop.EntriesAsync(ShopSystem.OrderEvents, answer.OrderId));
-        Assert.Equal("user 7", placed["user_id"]);
-        Assert.Equal("12.5", placed["total_cost"].TrimEnd('0'));
+        Assert.Equal("user 7", placed["userId"]);
+        Assert.Equal(12.5m, (decimal)placed["totalCost"]);
         Assert.Equal("order-placed", placed["event_type"]);
 
         var requested = Assert.Single(await _shop.EntriesAsync(ShopSystem.Mails, answer.OrderId));
         Assert.Equal(mail.Subject, requested["subject"]);
 
         Assert.Equal($"{requested["event_id"]}@example.org", mail.MessageId);
-        Assert.Equal($"{answer.OrderId}-confirmed", requested["event_id"]);
-        Assert.Contains($"{requested["event_id"]}.eml", _shop.ReadMails().Keys);
     }
 
     [Fact]
@@ -79,22 +76,19 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
         var sku = await _shop.NewProductAsync(stock: 3);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
         await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
-        await _shop.WaitForUnitsSoldAsync(sku, 1);
         var mail = Assert.Single(_shop.MailsAbout(answer.OrderId));
 
-        foreach (var stream in (string[])[ShopSystem.OrderEvents, ShopSystem.Mails])
+        foreach (var stream in (string[])[ShopSystem.OrderEvents, "events:order-paid", ShopSystem.Mails])
         {
-            var fields = Assert.Single(await _shop.EntriesAsync(stream, answer.OrderId));
-            await _shop.Database.StreamAddAsync(stream, [.. fields.Select(f => new NameValueEntry(f.Key, f.Value))]);
+            var entry = Assert.Single(await _shop.EntriesAsync(stream, answer.OrderId));
+            await _shop.Database.StreamAddAsync(_shop.StreamOf(stream, answer.OrderId), entry.Values);
         }
 
-        await _shop.WaitUntilSettledAsync();
+        await _shop.AssertItemsAsync(sku, available: 2, sold: 1);
         Assert.Equal("confirmed", (await _shop.GetOrderAsync(answer.OrderId)).Status);
         // The stream contains the original email request, and this test's copy.
         Assert.Equal(2, (await _shop.EntriesAsync(ShopSystem.Mails, answer.OrderId)).Count);
         Assert.Equal(mail.MessageId, Assert.Single(_shop.MailsAbout(answer.OrderId)).MessageId);
-        Assert.Equal(1, await _shop.UnitsSoldAsync(sku));
-        Assert.Equal(2, await _shop.StockAsync(sku));
     }
 
     [Fact]
@@ -153,7 +147,7 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, email: email));
-        Assert.Equal(email, (await _shop.WaitForMailAsync(answer.OrderId)).To.Mailboxes.Single().Address);
+        Assert.Equal(email, (await _shop.WaitForMailAsync(answer.OrderId)).To);
     }
 
     [Fact]

@@ -1,123 +1,199 @@
+using System.Net;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
-using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests;
 
-/// <summary>A shop whose payments stay pending until a test triggers their result or their timeout.</summary>
-public sealed class PendingPaymentFixture() : OwnShopFixture(() => ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 },
-[
-    .. SingleServerShopFixture.Settings, new("Orders__PaymentDelay", "01:00:00"), new("Orders__PaymentTimeout", "01:00:00"),
-    new("Consumer__MinIdle", "00:00:02"),
-]));
-
-public sealed class PendingPaymentTests(PendingPaymentFixture fixture) : IClassFixture<PendingPaymentFixture>
+/// <summary>Tests payments that arrive late, twice, or together with their timeout.</summary>
+public sealed class PendingPaymentTests(ManualShopFixture fixture) : IClassFixture<ManualShopFixture>, IAsyncLifetime
 {
     private readonly ShopSystem _shop = fixture.Shop;
+    private string _sku = "";
+
+    public async Task InitializeAsync() => _sku = await _shop.NewProductAsync(stock: 5);
+
+    public Task DisposeAsync()
+    {
+        _shop.Gateway.IsFailing = false;
+        return Task.CompletedTask;
+    }
 
     [Fact]
     public async Task Unpaid_order_is_cancelled_and_its_late_payment_is_refunded()
     {
-        var sku = await _shop.NewProductAsync(stock: 5);
-        var orderId = await PlaceAsync(_shop.Orders, sku, "late@example.org");
+        var orderId = await _shop.PlaceUnpaidAsync(OrderRequest.For(_sku, email: "late@example.org"));
         await using var stream = await EventStream.OpenAsync(_shop.Orders, $"/orders/{orderId}/stream");
 
-        await MakeDueAsync(TimeoutOf(orderId));
-        await _shop.WaitForStatusAsync(orderId, "cancelled");
-        await _shop.WaitUntilSettledAsync();
-        Assert.Equal((5, 0), (await _shop.StockAsync(sku), await _shop.UnitsSoldAsync(sku)));
+        await CancelAsync(orderId);
+        await _shop.AssertItemsAsync(_sku, available: 5);
+        await _shop.PayAsync(orderId);
 
-        await MakeDueAsync(PaymentOf(orderId));
-        await _shop.WaitForStatusAsync(orderId, "refunded");
-        await _shop.WaitUntilSettledAsync();
-        Assert.Equal((5, 0), (await _shop.StockAsync(sku), await _shop.UnitsSoldAsync(sku)));
+        await _shop.AssertItemsAsync(_sku, available: 5);
+        Assert.Single(_shop.Gateway.Refunds, orderId);
         await stream.WaitForAsync(s => s.Reading.IsCompleted, "the server ends the stream");
         Assert.Equal(["placed", "awaitingPayment", "cancelled", "refunded"], stream.Statuses());
-        Assert.Equal([$"{orderId}-cancelled@example.org", $"{orderId}-refunded@example.org"],
-            _shop.MailsAbout(orderId).Select(mail => mail.MessageId).Order(StringComparer.Ordinal));
+        Assert.Equal([$"Your order {orderId} was cancelled", $"Your order {orderId} was refunded"],
+            _shop.MailsAbout(orderId).Select(mail => mail.Subject).Order(StringComparer.Ordinal));
     }
 
     [Fact]
-    public async Task Order_that_is_paid_in_time_is_not_cancelled()
+    public async Task Items_stay_reserved_until_they_are_paid_and_the_payment_stops_the_timeout()
     {
-        var sku = await _shop.NewProductAsync(stock: 5);
-        var orderId = await PlaceAsync(_shop.Orders, sku);
+        var orderId = await PlaceAsync();
+        Assert.True(await _shop.TimeOutReservationAsync(orderId, _sku));
+        await _shop.AssertItemsAsync(_sku, available: 4, reserved: 1);
 
-        await MakeDueAsync(PaymentOf(orderId));
+        await _shop.PayAsync(orderId);
+
         await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
-        await MakeDueAsync(TimeoutOf(orderId));
+        await _shop.AssertItemsAsync(_sku, available: 4, sold: 1);
+        Assert.False(await _shop.TimeOutPaymentAsync(orderId));
+    }
+
+    [Fact]
+    public async Task Decline_after_a_payment_leaves_the_items_sold()
+    {
+        var orderId = await PlaceAsync();
+        await _shop.PayAsync(orderId);
+        await _shop.WaitForStatusAsync(orderId, "confirmed");
+
+        await _shop.DeclineAsync(orderId);
+
+        await _shop.AssertItemsAsync(_sku, available: 4, sold: 1);
+        await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
+    }
+
+    [Fact]
+    public async Task Count_during_an_unpaid_order_does_not_double_its_items()
+    {
+        var orderId = await PlaceAsync();
+
+        await _shop.ChangeStockAsync($"{_sku}/counts/today", 5);
+
+        await _shop.AssertItemsAsync(_sku, available: 4, reserved: 1);
+        await CancelAsync(orderId);
+        await _shop.AssertItemsAsync(_sku, available: 5);
+    }
+
+    [Fact]
+    public async Task Order_that_was_paid_in_time_is_confirmed_although_its_timeout_arrives_first()
+    {
+        var orderId = await PlaceAsync();
+
+        // The gateway's report is late, as after an outage of Orders.Api.
+        _shop.Gateway.Pay(orderId);
+        Assert.True(await _shop.TimeOutPaymentAsync(orderId));
         await _shop.WaitUntilSettledAsync();
+        await _shop.PayAsync(orderId);
 
+        await _shop.AssertItemsAsync(_sku, available: 4, sold: 1);
         await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
-        Assert.Equal((4, 1), (await _shop.StockAsync(sku), await _shop.UnitsSoldAsync(sku)));
+        Assert.DoesNotContain(orderId, _shop.Gateway.Refunds);
+    }
+
+    [Fact]
+    public async Task Payment_for_a_deleted_order_is_refunded()
+    {
+        var orderId = await PlaceAsync();
+        await CancelAsync(orderId);
+        await _shop.DeleteOrderAsync(orderId);
+
+        await _shop.PayAsync(orderId);
+
+        await _shop.AssertItemsAsync(_sku, available: 5);
+        Assert.Single(_shop.Gateway.Refunds, orderId);
+        using var response = await _shop.Orders.GetAsync($"/orders/{orderId}");
+        await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownOrder);
     }
 
     [Fact]
     public async Task Order_is_either_sold_or_refunded_if_payment_and_cancellation_coincide()
     {
         const int Count = 40;
-        var sku = await _shop.NewProductAsync(Count);
-        var orderIds = await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => PlaceAsync(_shop.Orders, sku)));
+        await _shop.PutProductAsync(_sku, Count);
+        var orderIds = await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => PlaceAsync()));
+        var events = _shop.OrdersInstance.Get<IEventPublisher>();
 
-        await MakeDueAsync([.. orderIds.SelectMany((id, i) => i % 2 == 0
-            ? new[] { PaymentOf(id), TimeoutOf(id) } : [TimeoutOf(id), PaymentOf(id)])]);
+        // The gateway denies the payment when it is asked, so the order of the two events decides.
+        await Task.WhenAll(orderIds.SelectMany((id, i) => new object[] { new PaymentResult(id, true), new PaymentOverdue(id) }
+            .OrderBy(happened => happened is PaymentResult == (i % 2 == 0)).Select(happened => events.PublishAsync(happened))));
 
-        var confirmed = 0;
-        foreach (var orderId in orderIds)
-        {
-            await Eventually.TrueAsync(async () => (await _shop.GetOrderAsync(orderId)).Status is "confirmed" or "refunded",
-                $"order {orderId} is confirmed or refunded", ShopSystem.LongBound);
-            confirmed += (await _shop.GetOrderAsync(orderId)).Status == "confirmed" ? 1 : 0;
-        }
         await _shop.WaitUntilSettledAsync();
-        Assert.Equal((Count - confirmed, confirmed), (await _shop.StockAsync(sku), await _shop.UnitsSoldAsync(sku)));
+        var orders = await Task.WhenAll(orderIds.Select(_shop.GetOrderAsync));
+        Assert.All(orders, order => Assert.Equal(_shop.Gateway.Refunds.Contains(order.OrderId) ? "refunded" : "confirmed", order.Status));
+        var confirmed = orders.Count(order => order.Status == "confirmed");
+        await _shop.AssertItemsAsync(_sku, available: Count - confirmed, sold: confirmed);
     }
 
     [Fact]
-    public async Task Payment_during_a_cancellation_is_refunded_although_the_service_is_killed()
+    public async Task Payments_are_settled_once_although_their_service_is_killed_in_the_middle()
     {
-        var sku = await _shop.NewProductAsync(stock: 5);
-        await using var stuck = await StuckInventory.StartAsync(_shop.InventoryUrl);
+        string[] orderIds = [await PlaceAsync(), await PlaceAsync()];
+        await CancelAsync(orderIds[1]);
+        var stream = _shop.StreamOf(ShopSystem.Payments, orderIds[0]);
+        foreach (var orderId in orderIds)
+        {
+            await _shop.OrdersInstance.Get<IEventPublisher>()
+                .ScheduleAsync(new PaymentResult(orderId, true), TimeSpan.FromHours(1), orderId);
+        }
         await _shop.OrdersInstance.StopAsync();
-        await using var doomed = await _shop.StartProcessAsync(
-            ShopSystem.OrdersApi, new KeyValuePair<string, string?>("services__inventory-api__http__0", stuck.Url));
-        var orderId = await PlaceAsync(doomed.Http, sku);
+        await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);
+        // A handler cannot change a locked order. The second one requests its refund, and then has to wait as well.
+        var locks = Array.ConvertAll(orderIds, id => new StackExchange.Redis.RedisKey($"lock:order:{{orders:0}}:{id}:record"));
+        foreach (var (orderId, key) in orderIds.Zip(locks))
+        {
+            await _shop.Database.StringSetAsync(key, "a test", TimeSpan.FromMinutes(5));
+            Assert.True(await _shop.FireTimerAsync(stream, $"payment-result:{orderId}"));
+        }
+        await Eventually.TrueAsync(async () => (await _shop.Database.StreamPendingAsync(stream, "payments")).PendingMessageCount == 2
+            && (await _shop.EntriesAsync(ShopSystem.Payments, orderIds[1])).Any(e => e["event_type"] == "refund-requested"), "both wait");
 
-        await MakeDueAsync(TimeoutOf(orderId));
-        await stuck.WaitForReturnAsync(ShopSystem.LongBound);
-        await MakeDueAsync(PaymentOf(orderId));
-        await doomed.WaitForOutputAsync("The order is being cancelled.");
         doomed.Process.Kill();
-        Assert.Equal("awaitingPayment", await StatusAsync(orderId));
-        Assert.Equal(4, await _shop.StockAsync(sku));
-
+        await _shop.Database.KeyDeleteAsync(locks);
         await _shop.StartOrdersAsync();
+
+        await _shop.AssertConfirmedAndMailedOnceAsync(orderIds[0]);
+        await _shop.WaitForStatusAsync(orderIds[1], "refunded");
+        await _shop.AssertItemsAsync(_sku, available: 4, sold: 1);
+    }
+
+    [Fact]
+    public async Task Gateway_gets_the_same_order_id_in_each_attempt_to_charge()
+    {
+        _shop.Gateway.IsFailing = true;
+        var orderId = await PlaceAsync();
+
+        _shop.Gateway.Pay(orderId);
+        _shop.Gateway.IsFailing = false;
+
+        await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
+        Assert.True(_shop.Gateway.Charges.Count(id => id == orderId) >= 2);
+    }
+
+    [Fact]
+    public async Task Order_is_cancelled_and_refunded_although_the_gateway_fails()
+    {
+        _shop.Gateway.IsFailing = true;
+        var orderId = await PlaceAsync();
+        await CancelAsync(orderId);
+
+        await _shop.PayAsync(orderId);
+        await Eventually.TrueAsync(() => _shop.Gateway.Refunds.Count(id => id == orderId) >= 2, "the refund is retried");
+        Assert.Equal("cancelled", (await _shop.GetOrderAsync(orderId)).Status);
+        _shop.Gateway.IsFailing = false;
+
         await _shop.WaitForStatusAsync(orderId, "refunded");
-        await _shop.WaitUntilSettledAsync();
-        Assert.Equal((5, 0), (await _shop.StockAsync(sku), await _shop.UnitsSoldAsync(sku)));
+        await _shop.AssertItemsAsync(_sku, available: 5);
     }
 
-    // The event IDs of the scheduled events.
-    private static string PaymentOf(string orderId) => $"{orderId}-placed";
+    private Task<string> PlaceAsync() => _shop.PlaceUnpaidAsync(OrderRequest.For(_sku));
 
-    private static string TimeoutOf(string orderId) => $"{orderId}-timeout";
-
-    private async Task<string> PlaceAsync(HttpClient orders, string sku, string email = "a@example.org")
+    private async Task CancelAsync(string orderId)
     {
-        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, email: email), orders: orders);
-        await Eventually.HoldsAsync(async () => Assert.Equal("awaitingPayment", await StatusAsync(answer.OrderId)),
-            $"order {answer.OrderId} awaits its payment", ShopSystem.LongBound);
-        return answer.OrderId;
-    }
-
-    private async Task<string?> StatusAsync(string orderId) => await _shop.Database.HashGetAsync($"order:{{{orderId}}}", "status");
-
-    /// <summary>Makes scheduled events due, in the given order.</summary>
-    private async Task MakeDueAsync(params string[] eventIds)
-    {
-        var entries = eventIds.Select((id, i) => new SortedSetEntry(id, i)).ToArray();
-        Assert.Equal(eventIds.Length, await _shop.Database.SortedSetUpdateAsync(
-            $"{ShopSystem.PaymentResults}:schedule", entries, SortedSetWhen.Exists));
-        await _shop.Database.PublishAsync(RedisChannel.Literal($"stream-schedule:{ShopSystem.PaymentResults}"), "");
+        Assert.True(await _shop.TimeOutPaymentAsync(orderId));
+        await _shop.WaitForStatusAsync(orderId, "cancelled");
     }
 }

@@ -2,23 +2,25 @@ using System.Globalization;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Http.Json;
+using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Access;
 using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>
-/// A shop whose rate limits are not replenished during a test. Its services trust the client addresses that a proxy reports.
+/// A shop whose rate limits are not replenished, and whose orders are not paid during a test. Its services
+/// trust the client addresses that a proxy reports.
 /// </summary>
 public sealed class LimitedShopFixture() : OwnShopFixture(() => ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 },
     [
-        .. SingleServerShopFixture.Settings,
         new("RateLimits__orders__TokensPerPeriod", "1"), new("RateLimits__orders__TokenLimit", "500"),
         // Each permit is taken from Redis, so that the tests can count them.
         new("RateLimits__orders__BlockSize", "1"),
         // Long enough for a busy machine.
         new("RateLimits__orders__DecisionTimeout", "00:00:05"),
         new("ASPNETCORE_FORWARDEDHEADERS_ENABLED", "true"),
+        new("Orders__PaymentDelay", "01:00:00"), new("Reservations__MaxUnpaidShare", null),
     ]));
 
 public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<LimitedShopFixture>
@@ -72,9 +74,33 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
         Assert.Equal(HttpStatusCode.Created, customer.StatusCode);
     }
 
-    private static Task<HttpResponseMessage> PostAsync(string sku, string address, HttpClient orders, string? token = null)
+    [Fact]
+    public async Task Stranger_who_never_pays_holds_only_a_share_of_the_stock()
     {
-        var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(sku)) };
+        var sku = await _shop.NewProductAsync(stock: 60);
+
+        var attempts = await Task.WhenAll(
+            Enumerable.Range(0, 30).Select(i => PostAsync(sku, "203.0.113.20", _shop.Orders, userId: $"{i}")));
+
+        var held = (await Task.WhenAll(attempts.Select(OrderAnswer.ReadAsync))).OfType<OrderAnswer>().ToList();
+        Assert.Equal(15, held.Count);
+        await attempts.First(attempt => !attempt.IsSuccessStatusCode)
+            .AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.TooManyUnpaidItems);
+        Assert.All(await Task.WhenAll(Enumerable.Range(0, 40).Select(i => PostAsync(sku, $"198.51.100.{i}", _shop.Orders))),
+            buyer => Assert.Equal(HttpStatusCode.Created, buyer.StatusCode));
+
+        // An order that has ended no longer counts.
+        await _shop.WaitForStatusAsync(held[0].OrderId, "awaitingPayment");
+        Assert.True(await _shop.TimeOutPaymentAsync(held[0].OrderId));
+        await _shop.AssertItemsAsync(sku, available: 6, reserved: 54);
+        using var again = await PostAsync(sku, "203.0.113.20", _shop.Orders);
+        Assert.Equal(HttpStatusCode.Created, again.StatusCode);
+    }
+
+    private static Task<HttpResponseMessage> PostAsync(
+        string sku, string address, HttpClient orders, string? token = null, string userId = "88")
+    {
+        var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(sku, 1, userId)) };
         request.Headers.Add("X-Forwarded-For", address);
         request.Headers.Authorization = token is null ? null : new AuthenticationHeaderValue("Bearer", token);
         return orders.SendAsync(request);

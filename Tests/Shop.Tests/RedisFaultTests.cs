@@ -7,9 +7,8 @@ namespace AspireRedis.Shop.Tests;
 /// <summary>A shop on a Sentinel deployment whose servers tests may kill and suspend.</summary>
 public sealed class FaultyShopFixture() : OwnShopFixture(() => ShopSystem.StartAsync(
     new() { Replicas = 2 },
-    new("Consumer__MinIdle", "00:00:02"),
     // Reservations must not expire during an outage.
-    new("Reservations__UnplacedOrderTimeout", "00:10:00")));
+    KeyValuePair.Create("Reservations__UnplacedOrderTimeout", (string?)"00:10:00")));
 
 public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<FaultyShopFixture>, IAsyncLifetime
 {
@@ -35,7 +34,7 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
             await _shop.Redis.WaitForPrimaryOtherThanAsync(primary);
             foreach (var answer in before.Append(after))
             {
-                await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId, ShopSystem.LongBound);
+                await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
             }
         }
         finally

@@ -42,10 +42,10 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         await Task.WhenAll(services.Select(service => WaitForHealthAsync(service, HttpStatusCode.OK)));
         // The consumer groups must also reconnect. Otherwise, this order would not be settled.
         var after = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
-        await _shop.AssertConfirmedAndMailedOnceAsync(after.OrderId, ShopSystem.LongBound);
+        await _shop.AssertConfirmedAndMailedOnceAsync(after.OrderId);
         await _shop.AssertConfirmedAndMailedOnceAsync(before.OrderId);
         Assert.Equal(8, await _shop.StockAsync(sku));
-        await _shop.WaitForUnitsSoldAsync(sku, 2, ShopSystem.LongBound);
+        await _shop.WaitForUnitsSoldAsync(sku, 2);
     }
 
     [Fact]
@@ -72,27 +72,47 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
     }
 
     [Fact]
-    public async Task Order_is_marked_as_mailed_once_Redis_has_memory_again_without_a_second_mail()
+    public async Task Order_is_not_stored_without_its_event()
     {
-        var orderId = Guid.NewGuid().ToString("N");
-        await _shop.Database.HashSetAsync($"order:{{{orderId}}}", [new("email", "a@example.org"), new("placed_at", 1)]);
-        // Both commands reach Redis together, so the memory is full before the worker has sent the mail.
-        var requested = _shop.Database.StreamAddAsync(ShopSystem.Mails,
-        [
-            new("event_id", $"{orderId}-confirmed"), new("event_type", "email-requested"), new("schema_version", 1),
-            new("subject", "Your order"), new("body", "Thank you."), new("order_id", orderId),
-        ]);
-        await Task.WhenAll(requested, _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1"));
+        var sku = await _shop.NewProductAsync(stock: 1);
+        var stream = _shop.StreamsOf(ShopSystem.OrderEvents).Single();
+        // Redis rejects the event, because its key has the wrong type.
+        await _shop.Database.ScriptEvaluateAsync("redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('SET', KEYS[1], 1)", [stream, "aside"]);
         try
         {
-            await _shop.WorkerInstance.WaitForOutputAsync($"Could not store the time of the email in order {orderId}");
+            using var failed = await _shop.PostOrderAsync(OrderRequest.For(sku, userId: sku));
+            await failed.AssertProblemAsync(HttpStatusCode.InternalServerError);
+        }
+        finally
+        {
+            await _shop.Database.KeyRenameAsync("aside", stream);
+        }
+
+        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
+    }
+
+    [Fact]
+    public async Task Mail_is_not_sent_again_if_Redis_has_no_memory_for_its_time()
+    {
+        var orderId = (await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)))).OrderId;
+        await _shop.WaitUntilSettledAsync();
+        var request = await _shop.NewMailRequestAsync(orderId, "Another");
+        var transaction = _shop.Database.CreateTransaction();
+        _ = transaction.StreamAddAsync(_shop.StreamOf(ShopSystem.Mails, orderId), request);
+        _ = transaction.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
+        Assert.True(await transaction.ExecuteAsync());
+        try
+        {
+            await _shop.WorkerInstance.WaitForOutputAsync($"Could not store the time of the email about order {orderId}");
         }
         finally
         {
             await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1gb");
         }
-        await _shop.WaitUntilNotedAsMailedAsync(orderId);
-        Assert.Single(_shop.WorkerInstance.Output.Split('\n'), text => text.Contains($"about order {orderId}.", StringComparison.Ordinal));
+
+        await _shop.WaitUntilSettledAsync();
+        var messageId = Assert.Single(_shop.MailsAbout(orderId), mail => mail.Subject == "Another").MessageId;
+        Assert.Single(_shop.WorkerInstance.Output.Split('\n'), line => line.Contains($"Sent email {messageId}", StringComparison.Ordinal));
     }
 
     private static Task WaitForHealthAsync(ServiceInstance service, HttpStatusCode status)

@@ -1,4 +1,6 @@
 using System.Globalization;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 using StackExchange.Redis;
@@ -13,14 +15,13 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
     {
         await using var smtp = new RefusingSmtpServer("550 5.1.1 No such mailbox");
         await using var worker = await StartWorkerAsync(smtp);
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
 
-        var orderId = await RequestAsync(connection.GetDatabase(), "gone@example.org");
+        var orderId = await RequestAsync(worker, "gone@example.org");
 
         await worker.WaitForOutputAsync($"The email about order {orderId} was not sent, because its recipient does not exist.");
         Assert.Equal(1, smtp.AttemptsTo("gone@example.org"));
         Assert.DoesNotContain("gone@", worker.Output, StringComparison.Ordinal);
-        await AssertNoDeadLetterAsync(connection.GetDatabase(), orderId);
+        await AssertNoDeadLetterAsync(orderId);
     }
 
     [Theory]
@@ -32,29 +33,31 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
     {
         await using var smtp = new RefusingSmtpServer(reply);
         await using var worker = await StartWorkerAsync(smtp);
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
 
         var address = $"{Guid.NewGuid():N}@example.org";
 
-        var orderId = await RequestAsync(connection.GetDatabase(), address);
+        var orderId = await RequestAsync(worker, address);
 
         await Eventually.TrueAsync(() => smtp.AttemptsTo(address) >= 2, "the email is sent again", ShopSystem.LongBound);
-        await AssertNoDeadLetterAsync(connection.GetDatabase(), orderId);
+        await AssertNoDeadLetterAsync(orderId);
     }
 
-    private static async Task AssertNoDeadLetterAsync(IDatabase database, string orderId)
-        => Assert.DoesNotContain(await database.StreamRangeAsync($"{ShopSystem.Mails}:dead"), e => e["order_id"] == orderId);
+    private async Task AssertNoDeadLetterAsync(string orderId)
+    {
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        Assert.DoesNotContain(
+            await connection.GetDatabase().StreamRangeAsync("email_stream:{orders:0}:dead"), e => e["orderId"] == orderId);
+    }
 
     /// <summary>Requests an email about a new order, and returns the order ID.</summary>
-    private static async Task<string> RequestAsync(IDatabase database, string address)
+    private static async Task<string> RequestAsync(ServiceInstance worker, string address)
     {
-        var orderId = Guid.NewGuid().ToString("N");
-        await database.HashSetAsync($"order:{{{orderId}}}", "email", address);
-        await database.StreamAddAsync(ShopSystem.Mails,
-        [
-            new("event_id", $"{orderId}-confirmed"), new("event_type", "email-requested"), new("schema_version", 1),
-            new("subject", "Your order"), new("body", "Thank you."), new("order_id", orderId),
-        ]);
+        var orderId = ShopSystem.NewOrderId();
+        await worker.Get<IRedisStore>().WriteAsync(tx =>
+        {
+            tx.Set(orderId, new Recipient(address));
+            tx.Publish(new EmailRequested(orderId, "Your order", "Thank you."));
+        });
         return orderId;
     }
 
@@ -63,7 +66,6 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
         var url = ShopServices.NewUrl();
         var environment = ShopServices.OfInstance(
             ShopServices.Environment(redis.ConnectionString, [], [], Path.GetTempPath()), ShopSystem.NotificationsWorker, url);
-        environment["Mail__Durability"] = "Memory";
         environment["Mail__Smtp__Host"] = "127.0.0.1";
         environment["Mail__Smtp__Port"] = smtp.Port.ToString(CultureInfo.InvariantCulture);
         environment["Mail__Smtp__Security"] = "None";

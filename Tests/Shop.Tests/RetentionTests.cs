@@ -1,245 +1,148 @@
-using System.ComponentModel.DataAnnotations;
-using System.Globalization;
 using System.Net;
+using System.Net.Http.Json;
 using System.Text;
+using System.Text.RegularExpressions;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
-using AspireRedis.Topology;
-using StackExchange.Redis;
+using Microsoft.Extensions.Options;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests;
 
-/// <summary>A shop on a single server. Its services delete old data several times per second.</summary>
-public sealed class TidyShopFixture : IAsyncLifetime
+public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper output) : IClassFixture<ManualShopFixture>
 {
-    public ShopSystem Shop { get; private set; } = null!;
-
-    public static KeyValuePair<string, string?>[] Settings { get; } =
-    [
-        new("Orders__Durability", "Memory"), new("Reservations__Durability", "Memory"), new("Mail__Durability", "Memory"),
-        new("Orders__MaintenanceInterval", "00:00:00.2"), new("Orders__ReconcileAfter", "00:00:01"), new("Streams__Interval", "00:00:00.2"),
-    ];
-
-    public async Task InitializeAsync()
-        => Shop = await ShopSystem.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }, Settings);
-
-    public async Task DisposeAsync()
-    {
-        if (Shop is not null)
-        {
-            await Shop.DisposeAsync();
-        }
-    }
-}
-
-public sealed class RetentionTests(TidyShopFixture fixture, ITestOutputHelper output) : IClassFixture<TidyShopFixture>
-{
-    private const string Settled = "orders:settled";
-
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task What_was_settled_long_ago_goes_and_what_is_not_settled_stays()
+    public async Task Unpaid_order_is_deleted_after_a_day_a_paid_one_after_400_and_an_open_one_never()
     {
-        var (old, young, unsettled) = (await PlaceAsync(), await PlaceAsync(), await PlaceAsync());
-        // Creates an invalid state, in which an unsettled order is in the list of settled orders. Even then, the order must not be deleted.
-        await _shop.Database.HashSetAsync($"order:{{{unsettled}}}", "status", "placed");
+        var sku = await _shop.NewProductAsync(stock: 3);
+        var request = OrderRequest.For(sku, userId: sku);
+        var open = await _shop.PlaceUnpaidAsync(request);
+        var (paid, declined) = (await PlaceAsync(request, isPaid: true), await PlaceAsync(request, isPaid: false));
+        await _shop.WaitUntilSettledAsync();
 
-        await AgeAsync(_shop, 401, old, unsettled);
+        Assert.Equal([declined, paid, open], await OrdersAfterAsync(TimeSpan.FromHours(24)));
+        Assert.Equal([paid, open], await OrdersAfterAsync(TimeSpan.FromHours(26)));
+        Assert.Equal([paid, open], await OrdersAfterAsync(TimeSpan.FromDays(399)));
+        Assert.Equal([open], await OrdersAfterAsync(TimeSpan.FromDays(401)));
+        Assert.Empty(await _shop.KeysAsync($"*:{paid}"));
 
-        await Eventually.TrueAsync(async () => (await KeysAsync(_shop, $"order:{{{old}}}")).Count == 0, $"the order {old} is deleted");
-        using var response = await _shop.Orders.GetAsync($"/orders/{old}");
-        await response.AssertProblemAsync(HttpStatusCode.NotFound, Contracts.ProblemTypes.UnknownOrder);
-        Assert.Equal("confirmed", (await _shop.GetOrderAsync(young)).Status);
-        Assert.Equal("placed", (await _shop.GetOrderAsync(unsettled)).Status);
-        var listed = (await _shop.Database.SortedSetRangeByRankAsync("customer:{88}:orders")).Select(id => (string)id!).ToList();
-        Assert.Contains(young, listed);
-        Assert.Contains(unsettled, listed);
-        Assert.DoesNotContain(old, listed);
+        async Task<IEnumerable<string>> OrdersAfterAsync(TimeSpan time)
+        {
+            await DeleteOldOrdersAsync(time);
+            return (await _shop.ListOrdersAsync(sku)).Orders.Select(order => order.OrderId);
+        }
+    }
 
-        // Once the order is settled, it is added to the list again. It is deleted when it is old enough.
-        await _shop.Database.SortedSetAddAsync("orders:unsettled", unsettled, 1);
-        await _shop.WaitForStatusAsync(unsettled, "confirmed");
-        await AgeAsync(_shop, 399, unsettled);
-        Assert.Equal("confirmed", (await _shop.GetOrderAsync(unsettled)).Status);
-        await AgeAsync(_shop, 401, unsettled);
-        await Eventually.TrueAsync(async () => (await KeysAsync(_shop, $"order:{{{unsettled}}}")).Count == 0, "the order is deleted");
+    [Fact]
+    public async Task Recurring_job_deletes_old_orders()
+    {
+        using var requested = await _shop.Orders.PostAsync("/jobs/delete-old-orders/run", null);
+
+        Assert.Equal(HttpStatusCode.NoContent, requested.StatusCode);
+        await Eventually.HoldsAsync(async () => Assert.True(
+            await _shop.Orders.GetFromJsonAsync<RecurringJobStatus[]>("/jobs") is [{ LastRun: { Duration: not null, Error: null } }]),
+            "the job has run");
     }
 
     [Fact]
     public async Task Operator_deletes_a_settled_order_but_not_one_under_way()
     {
-        var (settled, unsettled) = (await PlaceAsync(), await PlaceAsync());
-        await _shop.Database.HashSetAsync($"order:{{{unsettled}}}", "status", "placed");
+        var sku = await _shop.NewProductAsync(stock: 2);
+        var request = OrderRequest.For(sku, userId: sku);
+        var (paid, open) = (await PlaceAsync(request, isPaid: true), await _shop.PlaceUnpaidAsync(request));
 
-        using var deleted = await _shop.Orders.DeleteAsync($"/orders/{settled}");
-        using var refused = await _shop.Orders.DeleteAsync($"/orders/{unsettled}");
-        using var repeated = await _shop.Orders.DeleteAsync($"/orders/{settled}");
+        await _shop.DeleteOrderAsync(paid);
+        using var refused = await _shop.Orders.DeleteAsync($"/orders/{open}");
+        using var repeated = await _shop.Orders.DeleteAsync($"/orders/{paid}");
 
-        Assert.Equal(HttpStatusCode.NoContent, deleted.StatusCode);
-        await refused.AssertProblemAsync(HttpStatusCode.Conflict, Contracts.ProblemTypes.OrderPlaced);
-        await repeated.AssertProblemAsync(HttpStatusCode.NotFound, Contracts.ProblemTypes.UnknownOrder);
-        Assert.Empty(await KeysAsync(_shop, $"order:{{{settled}}}"));
-        Assert.Equal("placed", (await _shop.GetOrderAsync(unsettled)).Status);
-        var listed = (await _shop.Database.SortedSetRangeByRankAsync("customer:{88}:orders")).Select(id => (string)id!).ToList();
-        Assert.Contains(unsettled, listed);
-        Assert.DoesNotContain(settled, listed);
+        await refused.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OrderPlaced);
+        await repeated.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownOrder);
+        Assert.Equal([open], (await _shop.ListOrdersAsync(sku)).Orders.Select(order => order.OrderId));
     }
 
     [Fact]
     public async Task Mail_address_of_a_deleted_order_is_nowhere_in_Redis()
     {
-        const string Address = "erase@example.org";
-        var order = await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1), email: Address));
-        var declined = await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1, price: 10_001), email: Address));
-        await _shop.WaitForMailAsync(order.OrderId);
-        await _shop.WaitForMailAsync(declined.OrderId);
+        var sku = await _shop.NewProductAsync(stock: 3);
+        var request = OrderRequest.For(sku, email: "erase@example.org");
+        string[] orderIds = [await PlaceAsync(request, isPaid: true, key: "1"), await PlaceAsync(request, isPaid: false, key: "2")];
+        await PlaceAsync(OrderRequest.For(sku, email: "keep@example.org"), isPaid: true);
         await _shop.WaitUntilSettledAsync();
 
-        foreach (var id in new[] { order.OrderId, declined.OrderId })
-        {
-            using var deleted = await _shop.Orders.DeleteAsync($"/orders/{id}");
-            Assert.Equal(HttpStatusCode.NoContent, deleted.StatusCode);
-        }
+        await Task.WhenAll(orderIds.Select(_shop.DeleteOrderAsync));
 
-        // The rewritten file is a copy of the data in memory, including stream entries that are only marked as deleted.
+        // A snapshot contains all data in memory, including stream entries that are only marked as deleted.
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "rdbcompression", "no");
-        await _shop.Database.ExecuteAsync("BGREWRITEAOF");
-        await Eventually.TrueAsync(async () => ((string?)await _shop.Database.ExecuteAsync("INFO", "persistence"))!
-            .Contains("aof_rewrite_in_progress:0", StringComparison.Ordinal), "Redis has rewritten its append-only file");
-        var files = (await _shop.DataDirectoriesAsync()).SelectMany(
-            directory => Directory.GetFiles(directory, "*.aof.*", SearchOption.AllDirectories)).ToList();
-        Assert.NotEmpty(files);
-        Assert.All(files, file => Assert.DoesNotContain(Address, File.ReadAllText(file, Encoding.Latin1), StringComparison.Ordinal));
-    }
-
-    [Fact]
-    public async Task Old_dead_letters_go_except_for_payments_that_somebody_must_decide_on()
-    {
-        var (settled, unsettled) = (await PlaceAsync(), await PlaceAsync());
-        await _shop.Database.HashSetAsync($"order:{{{unsettled}}}", "status", "placed");
-        var (orderLetters, mailLetters) = ($"{ShopSystem.OrderEvents}:dead", $"{ShopSystem.Mails}:dead");
-        var month = DateTimeOffset.UtcNow.AddDays(-31).ToUnixTimeMilliseconds();
-
-        await AddAsync(orderLetters, month, "payments", unsettled);
-        await AddAsync(orderLetters, month + 1, "payments", settled);
-        await AddAsync(orderLetters, month + 2, "sales", unsettled);
-        await AddAsync(mailLetters, month, "mailers", settled);
-        await AddAsync(mailLetters, month + TimeSpan.FromDays(2).Ticks / TimeSpan.TicksPerMillisecond, "mailers", unsettled);
-
-        await Eventually.HoldsAsync(async () =>
-        {
-            Assert.Equal(["payments " + unsettled], await LettersAsync(orderLetters));
-            Assert.Equal(["mailers " + unsettled], await LettersAsync(mailLetters));
-        }, "the other orders are deleted");
-        await _shop.Database.KeyDeleteAsync([orderLetters, mailLetters]);
-
-        Task<RedisValue> AddAsync(string key, long ms, string group, string orderId)
-            => _shop.Database.StreamAddAsync(key,
-            [
-                new("dead_group", group), new("dead_entry_id", "1-1"), new("dead_reason", "as if"), new("dead_deliveries", 1),
-                new("dead_at_ms", ms), new("event_id", "x"), new("order_id", orderId),
-            ], string.Create(CultureInfo.InvariantCulture, $"{ms}-0"));
-
-        async Task<IEnumerable<string>> LettersAsync(string key)
-            => (await _shop.Database.StreamRangeAsync(key)).Select(e => $"{e["dead_group"]} {e["order_id"]}");
-    }
-
-    [Fact]
-    public async Task An_order_takes_as_few_bytes_as_documented()
-    {
-        const int Orders = 100;
-        await _shop.PutProductAsync("P-7", stock: 1000, price: 9.90m);
-        // Places some orders first, so that all shared keys exist.
-        await PlaceAsync(20);
-        string[] shared = [Settled, "customer:{alice}:orders", ShopSystem.OrderEvents, ShopSystem.Mails];
-        var before = await Task.WhenAll(shared.Select(BytesAsync));
-        var keys = await KeyCountAsync();
-        var id = await PlaceAsync(Orders);
-        var newKeys = await KeyCountAsync() - keys;
-        var after = await Task.WhenAll(shared.Select(BytesAsync));
-
-        // Each order has only two keys: its hash and its reservation.
-        Assert.Equal([$"order:{{{id}}}", $"product:{{P-7}}:reservation:{id}"], (await KeysAsync(_shop, id)).Order(StringComparer.Ordinal));
-        Assert.Equal("listpack", (string?)await _shop.Database.ExecuteAsync("OBJECT", "ENCODING", $"order:{{{id}}}"));
-        var order = await BytesAsync($"order:{{{id}}}");
-        var reservation = await BytesAsync($"product:{{P-7}}:reservation:{id}");
-        var shares = after.Zip(before, (a, b) => (a - b) / Orders).ToArray();
-        output.WriteLine($"order {order}, reservation {reservation}, {string.Join(", ", shared.Zip(shares, (k, s) => $"{k} {s}"))}; {newKeys} new keys");
-        // See docs/operation.md. The memory of streams grows in steps of 4 KiB, which is 40 bytes per order in this test.
-        Assert.InRange(order + shares[0] + shares[1], 300, 450);
-        Assert.InRange(order + reservation + shares.Sum(), 1000, 1350);
-        // An order has no other keys. The tolerance allows for leases and other short-lived keys.
-        Assert.InRange(newKeys, (2 * Orders) - 5, (2 * Orders) + 5);
-
-        async Task<string> PlaceAsync(int orders)
-        {
-            var last = "";
-            for (var i = 0; i < orders / 10; i++)
-            {
-                last = (await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => _shop.PlaceOrderAsync(
-                    OrderRequest.For("P-7", userId: "alice", email: "alice@example.org")))))[0].OrderId;
-            }
-            await _shop.WaitUntilSettledAsync();
-            return last;
-        }
-
-        async Task<long> KeyCountAsync() => (long)await _shop.Database.ExecuteAsync("DBSIZE");
-
-        async Task<long> BytesAsync(string key) => (long)await _shop.Database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0");
+        await _shop.Database.ExecuteAsync("SAVE");
+        var data = await File.ReadAllTextAsync(
+            Path.Combine(_shop.Redis.Directory, _shop.Redis.Topology.Primary.Name, "dump.rdb"), Encoding.Latin1);
+        Assert.Contains("keep@example.org", data, StringComparison.Ordinal);
+        Assert.DoesNotContain(request.Email, data, StringComparison.Ordinal);
     }
 
     [Theory]
-    [InlineData("Orders:RetentionPeriod", 0.5, 24)]
-    [InlineData("Orders:RetentionPeriod", 2, 72)]
-    [InlineData("RetentionPeriod", 36_526, 24)]
-    public void Options_that_make_no_sense_are_named(string named, double days, int windowHours)
+    [InlineData(true, 3000)]
+    [InlineData(false, 3000)]
+    public async Task Order_takes_little_memory_and_leaves_no_permanent_key(bool isPaid, int maxBytes)
     {
-        var options = new OrderOptions { RetentionPeriod = TimeSpan.FromDays(days), IdempotencyWindow = TimeSpan.FromHours(windowHours) };
-        List<ValidationResult> results = [];
+        const int Count = 50;
+        var request = OrderRequest.For(await _shop.NewProductAsync(stock: 1000));
+        // Creates the keys that all orders share.
+        await PlaceManyAsync();
+        var before = await MeasureAsync();
 
-        Assert.False(Validator.TryValidateObject(options, new ValidationContext(options), results, validateAllProperties: true));
+        await PlaceManyAsync();
 
-        Assert.Contains(results, r => r.ErrorMessage!.Contains(named.Split(':')[^1], StringComparison.Ordinal));
+        var after = await MeasureAsync();
+        var bytes = (after.Values.Sum(key => key.Bytes) - before.Values.Sum(key => key.Bytes)) / Count;
+        output.WriteLine($"{bytes} bytes and {(after.Count - before.Count) / (double)Count} keys for each order");
+        Assert.InRange(bytes, 1, maxBytes);
+        await DeleteOldOrdersAsync(isPaid ? TimeSpan.FromDays(401) : TimeSpan.FromHours(26));
+        // The sales figures remember each event for seven days.
+        Assert.All((await MeasureAsync()).Where(key => !before.ContainsKey(key.Key)),
+            key => Assert.True(key.Value.TimeToLive <= TimeSpan.FromDays(isPaid ? 7 : 1), $"{key}"));
+
+        async Task PlaceManyAsync()
+        {
+            await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => PlaceAsync(request, isPaid)));
+            await _shop.WaitUntilSettledAsync();
+        }
+
+        async Task<Dictionary<string, (long Bytes, TimeSpan? TimeToLive)>> MeasureAsync()
+        {
+            var sizes = new Dictionary<string, (long, TimeSpan?)>();
+            // Receipts, locks and jobs do not belong to an order.
+            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, "^commit:|lock:|job:")))
+            {
+                sizes[key] = ((long?)await _shop.Database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0") ?? 0,
+                    await _shop.Database.KeyTimeToLiveAsync(key));
+            }
+            return sizes;
+        }
     }
 
-    private Task<string> PlaceAsync() => PlaceAsync(_shop);
-
-    private static async Task<string> PlaceAsync(ShopSystem shop)
+    [Fact]
+    public async Task Service_does_not_start_if_it_would_forget_orders_that_clients_may_still_repeat()
     {
-        var answer = await shop.PlaceOrderAsync(OrderRequest.For(await shop.NewProductAsync(stock: 1)));
-        await shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
-        await shop.WaitUntilSettledAsync();
-        return answer.OrderId;
+        var error = await Assert.ThrowsAsync<OptionsValidationException>(
+            () => _shop.StartAnotherAsync(ShopSystem.OrdersApi, KeyValuePair.Create("Orders__RetentionPeriod", (string?)"12:00:00")));
+
+        Assert.Contains("RetentionPeriod", error.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>Makes orders appear to have been settled the given number of days ago.</summary>
-    private static async Task AgeAsync(ShopSystem shop, int days, params string[] orderIds)
-    {
-        var others = (await shop.Database.StreamRangeAsync(Settled)).Where(e => !orderIds.Contains((string)e["id"]!));
-        var ms = DateTimeOffset.UtcNow.AddDays(-days).ToUnixTimeMilliseconds();
-        var transaction = shop.Database.CreateTransaction();
-        _ = transaction.KeyDeleteAsync(Settled);
-        foreach (var (i, id) in orderIds.Index())
-        {
-            _ = transaction.StreamAddAsync(Settled, "id", id, string.Create(CultureInfo.InvariantCulture, $"{ms}-{i}"));
-        }
-        foreach (var entry in others)
-        {
-            _ = transaction.StreamAddAsync(Settled, entry.Values, entry.Id);
-        }
-        Assert.True(await transaction.ExecuteAsync());
-    }
+    private Task DeleteOldOrdersAsync(TimeSpan later)
+        => _shop.OrdersInstance.Get<OrderStore>().RunAsync(DateTimeOffset.UtcNow + later, default);
 
-    private static async Task<List<string>> KeysAsync(ShopSystem shop, string part)
+    private async Task<string> PlaceAsync(OrderRequest request, bool isPaid, string? key = null)
     {
-        List<string> keys = [];
-        await foreach (var key in shop.Database.Multiplexer.GetServers()[0].KeysAsync(pattern: $"*{part}*"))
-        {
-            keys.Add((string)key!);
-        }
-        return [.. keys.Distinct()];
+        var orderId = await _shop.PlaceUnpaidAsync(request, key);
+        await (isPaid ? _shop.PayAsync(orderId) : _shop.DeclineAsync(orderId));
+        await _shop.WaitForStatusAsync(orderId, isPaid ? "confirmed" : "rejected");
+        return orderId;
     }
 }

@@ -32,10 +32,6 @@ public sealed class TracedShop : IAsyncLifetime
     {
         await _redis.InitializeAsync();
         var environment = ShopServices.Environment(_redis.ConnectionString, [Orders], [Inventory], _mails.Path);
-        foreach (var (name, value) in SingleServerShopFixture.Settings)
-        {
-            environment[name] = value;
-        }
         // Records every span, as Aspire does by default.
         environment["OTEL_TRACES_SAMPLER"] = "always_on";
         foreach (var (project, url) in new[]
@@ -103,9 +99,11 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
             () =>
             {
                 AssertPathToCaller("send mail", ActivityKind.Client,
-                    "process email_stream", "send email_stream", "process events:order-placed", "send events:order-placed", "POST /orders");
-                AssertPathToCaller("take-items", ActivityKind.Client, "PUT /reservations/{orderId}", "PUT", "POST /orders");
-                Assert.Equal(["payments", "sales"], spans.Values.Where(span => span.DisplayName == "process events:order-placed")
+                    "process email_stream", "send email_stream", "transaction", "process events:order-placed", "send events:order-placed",
+                    "transaction", "POST /orders");
+                AssertPathToCaller("lease acquire inventory_lock", ActivityKind.Client,
+                    "transaction", "PUT /reservations/{orderId}", "PUT", "POST /orders");
+                Assert.Equal(["sales", "stock"], spans.Values.Where(span => span.DisplayName == "process events:order-paid")
                     .Select(span => (string?)span.GetTagItem("messaging.consumer.group.name")).Order());
                 // All other spans must also have a parent in this trace. A span is recorded when it ends, so a parent may be recorded after
                 // its children.
@@ -115,8 +113,6 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
             },
             "the spans connect the email to the caller");
 
-        var payment = spans[Assert.Single(spans.Values, span => span.DisplayName == "send email_stream").ParentSpanId];
-        Assert.Equal("payments", payment.GetTagItem("messaging.consumer.group.name"));
         Assert.All(spans.Values, span => Assert.NotEqual(ActivityStatusCode.Error, span.Status));
         // Personal data does not belong in telemetry.
         Assert.All(spans.Values, span => Assert.DoesNotContain(span.TagObjects,
@@ -124,20 +120,12 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
 
         void AssertPathToCaller(string from, ActivityKind kind, params string[] over)
         {
-            var start = spans.Values.FirstOrDefault(span => span.DisplayName == from && span.Kind == kind
-                && spans.GetValueOrDefault(span.ParentSpanId)?.DisplayName == over[0]);
-            Assert.True(start is not null,
-                $"Found no span '{from}' with the parent '{over[0]}' in {string.Join(", ", spans.Values.Select(span => span.DisplayName))}");
-            var path = new List<string>();
-            var parent = start.ParentSpanId;
-            while (spans.TryGetValue(parent, out var span))
-            {
-                path.Add(span.DisplayName);
-                parent = span.ParentSpanId;
-            }
-            Assert.Equal(over, path);
-            Assert.Equal(caller, parent);
+            Assert.Contains(string.Join(" < ", [.. over, $"{caller}"]),
+                spans.Values.Where(span => span.DisplayName == from && span.Kind == kind).Select(span => PathOf(span.ParentSpanId)));
         }
+
+        string PathOf(ActivitySpanId id)
+            => spans.TryGetValue(id, out var span) ? $"{span.DisplayName} < {PathOf(span.ParentSpanId)}" : $"{id}";
     }
 
     [Theory]
@@ -151,27 +139,37 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
         }
     }
 
+    [Theory]
+    [InlineData("/")]
+    [InlineData("/page.js")]
+    [InlineData("/icon.svg")]
+    public async Task Static_file_leaves_no_trace(string path)
+        => Assert.Empty(await TraceOfAsync(new HttpRequestMessage(HttpMethod.Get, shop.Orders + path), HttpStatusCode.OK));
+
     [Fact]
-    public async Task What_is_not_there_or_sold_out_is_no_error_of_the_server()
+    public async Task Unknown_or_sold_out_product_marks_no_span_as_an_error()
     {
-        var product = await TraceOfAsync(new HttpRequestMessage(HttpMethod.Get, $"{shop.Inventory}/products/none"),
+        var product = await TraceOfAsync(new HttpRequestMessage(HttpMethod.Get, $"{shop.Inventory}/products/none.js"),
             HttpStatusCode.NotFound);
         await shop.Http.PutProductAsync("sold-out", stock: 0, inventory: new Uri(shop.Inventory));
         var order = await TraceOfAsync(
             new HttpRequestMessage(HttpMethod.Post, $"{shop.Orders}/orders") { Content = JsonContent.Create(OrderRequest.For("sold-out")) },
             HttpStatusCode.Conflict);
 
-        Assert.Contains(product, s => s.Kind == ActivityKind.Server);
-        Assert.Contains(order, s => s.DisplayName == "PUT /reservations/{orderId}" && s.Kind == ActivityKind.Server);
-        Assert.All(product.Concat(order).Where(s => s.Kind == ActivityKind.Server), span =>
+        // A server's span ends after its response.
+        await Eventually.TrueAsync(
+            () => product.Any(s => s.Kind == ActivityKind.Server) && order.Count(s => s.Kind == ActivityKind.Server) == 2,
+            "the spans of all services have ended");
+        Assert.Contains(order, s => s.DisplayName == "PUT" && s.Kind == ActivityKind.Client);
+        Assert.All(product.Concat(order), span =>
         {
             Assert.Equal(ActivityStatusCode.Unset, span.Status);
             Assert.Null(span.GetTagItem("error.type"));
         });
     }
 
-    /// <summary>Returns a request's spans. To be sure that all of them have ended, waits for the span of a later request.</summary>
-    private async Task<IReadOnlyList<Activity>> TraceOfAsync(HttpRequestMessage request, HttpStatusCode expected)
+    /// <summary>Returns a request's spans. Waits for the span of a later request to the same service, so that they have ended.</summary>
+    private async Task<IEnumerable<Activity>> TraceOfAsync(HttpRequestMessage request, HttpStatusCode expected)
     {
         var (trace, spans) = shop.NewTrace();
         request.Headers.Add("traceparent", $"00-{trace}-{ActivitySpanId.CreateRandom()}-01");
@@ -181,10 +179,10 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
             Assert.Equal(expected, response.StatusCode);
         }
         var (last, lastSpans) = shop.NewTrace();
-        using var behind = new HttpRequestMessage(HttpMethod.Get, $"{shop.Orders}/orders/{new string('0', 32)}");
+        using var behind = new HttpRequestMessage(HttpMethod.Get, new Uri(request.RequestUri!, "/no/such/page"));
         behind.Headers.Add("traceparent", $"00-{last}-{ActivitySpanId.CreateRandom()}-01");
         using var answer = await shop.Http.SendAsync(behind);
         await Eventually.TrueAsync(() => lastSpans.Values.Any(s => s.Kind == ActivityKind.Server), "the last span is recorded");
-        return [.. spans.Values];
+        return spans.Select(span => span.Value);
     }
 }

@@ -3,11 +3,12 @@
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.RateLimiting;
+using Microsoft.Extensions.DependencyInjection;
 
 var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);
-await using var limiters = new RedisRateLimiters(redis);
-await using var limiter = limiters.CreatePartitioned<string>(
+await using var services = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
+await using var limiter = services.GetRequiredService<IRateLimiters>().CreatePartitioned<string>(
     new TokenBucketLimit { Policy = "sample", TokenLimit = 5, TokensPerPeriod = 1, DecisionTimeout = TimeSpan.FromSeconds(5) },
     customer => customer);
 

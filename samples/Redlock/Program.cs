@@ -1,19 +1,24 @@
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Locking.Redlock;
+using Microsoft.Extensions.DependencyInjection;
 
 // A lease on several independent servers. It is held when a majority of the servers has granted it, so a minority may be down.
 // Run: dotnet run --project samples/Redlock host1:6379,host2:6379,host3:6379
 // The servers must have no replicas. A single server works for a first try, but then its failure loses the lease.
 
 var nodes = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
-// A server that has restarted may have forgotten its leases. It therefore grants none until MaxTtl has passed.
-var options = new RedlockOptions { MaxTtl = TimeSpan.FromSeconds(2) };
-options.Nodes.Add(nodes);
-await using var redlock = new RedlockProvider(options);
+var ttl = TimeSpan.FromSeconds(2);
+await using var services = new ServiceCollection().AddRedlock("locks", options =>
+{
+    options.Nodes.Add(nodes);
+    // A server that has restarted may have forgotten its leases. It therefore grants none until this time has passed.
+    options.MaxTtl = ttl;
+}).BuildServiceProvider();
+var redlock = services.GetRequiredKeyedService<ILeaseProvider>("locks");
 
 try
 {
-    await using var lease = await redlock.AcquireAsync("sample:nightly-report", new LeaseOptions { Ttl = options.MaxTtl });
+    await using var lease = await redlock.AcquireAsync("sample:nightly-report", new LeaseOptions { Ttl = ttl });
     Console.WriteLine($"Acquired {lease.Resource}, fencing token {lease.FencingToken}.");
     return 0;
 }

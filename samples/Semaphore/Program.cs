@@ -1,11 +1,12 @@
 using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
 
 // A semaphore: at most two holders at a time across all processes. Run: dotnet run --project samples/Semaphore [connection string]
 
 var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);
-await using var semaphores = new SemaphoreProvider(redis);
-var supplier = semaphores.WithPermits(2);
+await using var services = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
+var supplier = services.GetRequiredService<ISemaphoreProvider>().WithPermits(2);
 
 int running = 0, most = 0;
 await Task.WhenAll(Enumerable.Range(1, 6).Select(async caller =>

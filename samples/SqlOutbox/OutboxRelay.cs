@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace SqlOutbox;
 
 #region outbox-relay
-internal sealed class OutboxRelay(Shop shop, StreamProducer producer, ILogger<OutboxRelay> logger) : BackgroundService
+internal sealed class OutboxRelay(Shop shop, IEventPublisher events, ILogger<OutboxRelay> logger) : BackgroundService
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
@@ -14,8 +14,8 @@ internal sealed class OutboxRelay(Shop shop, StreamProducer producer, ILogger<Ou
         {
             foreach (var row in await shop.Outbox.AsNoTracking().OrderBy(r => r.Id).Take(100).ToListAsync(stoppingToken))
             {
-                // If the process dies between these two steps, the next leader appends the event again, with the same id.
-                await producer.AppendAsync(ItemSold.Topic, row.Event, row.EventId.ToString(), stoppingToken);
+                // If the process dies between these two steps, the next leader publishes the event again, with the same id.
+                await events.PublishAsync(row.Event, new() { EventId = row.EventId.ToString() }, stoppingToken);
                 await shop.Outbox.Where(r => r.Id == row.Id).ExecuteDeleteAsync(stoppingToken);
                 logger.LogInformation("Published: {Event}", row.Event);
             }

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
@@ -11,9 +10,9 @@ using SqlOutbox;
 
 var builder = Host.CreateApplicationBuilder(args);
 builder.Logging.AddFilter("Microsoft.EntityFrameworkCore", LogLevel.None);
-builder.AddRedisCoordination();
+var redis = builder.AddRedisCoordination();
 builder.Services.AddDbContextFactory<Shop>(options
     => options.UseNpgsql($"{builder.Configuration.GetConnectionString("postgres")};Database=sample_outbox"));
 builder.Services.AddHostedService<Sales>();
-builder.Services.AddLeaderService<OutboxRelay>("outbox-relay", new LeaseOptions { Ttl = TimeSpan.FromSeconds(2) });
+redis.AddLeaderService<OutboxRelay>("outbox-relay", lease => lease.Ttl = TimeSpan.FromSeconds(2));
 builder.Build().Run();

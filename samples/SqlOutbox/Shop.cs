@@ -1,7 +1,5 @@
 using System.ComponentModel.DataAnnotations;
 using System.ComponentModel.DataAnnotations.Schema;
-using System.Text.Json.Serialization;
-using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 
 namespace SqlOutbox;
@@ -35,10 +33,4 @@ internal sealed class OutboxRow
 }
 
 [ComplexType]
-internal sealed record ItemSold(string Sku, int Number)
-{
-    public static StreamTopic<ItemSold> Topic { get; } = new("sample:items-sold", "item-sold", schemaVersion: 1, Contract.Default.ItemSold);
-}
-
-[JsonSerializable(typeof(ItemSold))]
-internal sealed partial class Contract : JsonSerializerContext;
+internal sealed record ItemSold(string Sku, int Number);

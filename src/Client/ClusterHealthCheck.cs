@@ -9,7 +9,7 @@ namespace AspireRedis.Client;
 /// responds. The result is degraded if only some shards fail the check, because requests for the other shards still work. This check writes
 /// nothing.
 /// </summary>
-internal sealed class ClusterHealthCheck(DeploymentInspector inspector, TimeProvider clock) : IHealthCheck
+internal sealed class ClusterHealthCheck(IDeploymentInspector inspector, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
 

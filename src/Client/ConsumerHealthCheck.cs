@@ -11,7 +11,7 @@ namespace AspireRedis.Client;
 /// would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(
-    RedisDeployment deployment, StreamGroups groups, ConsumerGroupService consumers,
+    RedisDeployment deployment, IConsumerGroups groups, ConsumerGroupService consumers,
     IOptions<ConsumerHealthOptions> options, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
@@ -24,15 +24,14 @@ internal sealed class ConsumerHealthCheck(
         }
         var data = new Dictionary<string, object>();
         List<string> problems = [];
-        foreach (var registration in consumers.Registrations)
+        foreach (var (stream, group) in consumers.Registrations)
         {
-            var (stream, group) = registration;
             using var timeout = new CancellationTokenSource(s_timeout, clock);
             using var bound = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
             try
             {
-                var status = await groups.DescribeAsync(registration.Streams, group, bound.Token).ConfigureAwait(false);
-                data[group] = status is null
+                var status = await groups.DescribeAsync(stream, group, bound.Token).ConfigureAwait(false);
+                data[$"{group} of {stream}"] = status is null
                     ? "the group does not exist yet"
                     : string.Create(CultureInfo.InvariantCulture,
                         $"lag {status.Lag?.ToString(CultureInfo.InvariantCulture) ?? "unknown"}, pending {status.Pending}, "
@@ -51,7 +50,7 @@ internal sealed class ConsumerHealthCheck(
             : HealthCheckResult.Degraded(string.Join(' ', problems), data: data);
     }
 
-    private IEnumerable<string> ProblemsOf(string stream, string group, StreamGroupStatus? status)
+    private IEnumerable<string> ProblemsOf(string stream, string group, ConsumerGroupStatus? status)
     {
         if (status?.Lag > options.Value.MaxLag)
         {

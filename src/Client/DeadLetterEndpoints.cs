@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Routing;
 namespace AspireRedis.Client;
 
 /// <summary>Describes the state of one of this service's consumer groups.</summary>
-/// <param name="Stream">The key of the stream. Each partition of a topic has its own stream.</param>
+/// <param name="Stream">The name of the stream.</param>
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">The number of entries that were not delivered yet; null if the server does not know it.</param>
 /// <param name="Pending">The number of entries that were delivered but not acknowledged.</param>
@@ -71,7 +71,7 @@ public static class DeadLetterEndpoints
     /// <remarks>
     /// <list type="bullet">
     /// <item><c>GET /dead-letters</c> lists this service's consumer groups.</item>
-    /// <item><c>GET /dead-letters/{stream}?after=&amp;count=</c> lists the dead letters of a stream.</item>
+    /// <item><c>GET /dead-letters/{stream}?from=&amp;count=</c> lists the dead letters of a stream.</item>
     /// <item><c>GET /dead-letters/{stream}/{id}</c> returns a dead letter, and <c>DELETE</c> deletes it.</item>
     /// <item><c>POST /dead-letters/{stream}/{id}/requeue</c> requeues a dead letter.</item>
     /// <item>
@@ -113,11 +113,11 @@ public static class DeadLetterEndpoints
     }
 
     private static async Task<Ok<List<ConsumerGroupView>>> GroupsAsync(
-        [FromServices] ConsumerGroupService consumers, [FromServices] StreamGroups groups,
+        [FromServices] ConsumerGroupService consumers, [FromServices] IConsumerGroups groups,
         CancellationToken cancellationToken)
     {
         List<ConsumerGroupView> views = [];
-        foreach (var (stream, group) in consumers.Registrations.SelectMany(r => r.Streams.Select(stream => (stream, r.Group))))
+        foreach (var (stream, group) in consumers.Registrations)
         {
             if (await groups.DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is { } status)
             {
@@ -128,39 +128,40 @@ public static class DeadLetterEndpoints
         return TypedResults.Ok(views);
     }
 
-    private static async Task<Results<Ok<DeadLetterPage>, ValidationProblem, ProblemHttpResult>> ListAsync(
-        PathName stream, string? after, int? count, [FromServices] ConsumerGroupService consumers,
-        [FromServices] DeadLetters letters,
+    private static async Task<Results<Ok<Page<DeadLetter>>, ValidationProblem, ProblemHttpResult>> ListAsync(
+        PathName stream, string? from, int? count, [FromServices] ConsumerGroupService consumers,
+        [FromServices] IDeadLetters letters,
         CancellationToken cancellationToken)
     {
         if (OwnGroups(consumers, stream) is not { Count: > 0 } own)
         {
             return NoStream(stream);
         }
-        if (count is < 1 or > DeadLetters.MaxPage)
+        if (count is < 1 or > IDeadLetters.MaxPage)
         {
-            return Invalid("count", string.Create(CultureInfo.InvariantCulture, $"A page has 1 to {DeadLetters.MaxPage} dead letters."));
+            return Invalid("count", string.Create(CultureInfo.InvariantCulture, $"A page has 1 to {IDeadLetters.MaxPage} dead letters."));
         }
-        if (after is not null && !StreamEntryId.IsValid(after))
+        try
         {
-            return Invalid("after", "An id has the form MILLISECONDS-SEQUENCE.");
+            return TypedResults.Ok(
+                await letters.ListAsync(stream, new() { Groups = own }, from, count ?? 100, cancellationToken).ConfigureAwait(false));
         }
-        // A service usually has one group per stream. If it has several, the page is filtered afterwards and may be shorter.
-        var page = await letters.ListAsync(stream, own.Count == 1 ? own.First() : null, after, count ?? 100, cancellationToken)
-            .ConfigureAwait(false);
-        return TypedResults.Ok(page with { Items = [.. page.Items.Where(l => own.Contains(l.Group))] });
+        catch (ArgumentException e) when (e.ParamName == "cursor")
+        {
+            return InvalidCursor();
+        }
     }
 
     private static async Task<Results<Ok<DeadLetter>, ProblemHttpResult>> GetAsync(
         PathName stream, string id, [FromServices] ConsumerGroupService consumers,
-        [FromServices] DeadLetters letters, CancellationToken cancellationToken)
+        [FromServices] IDeadLetters letters, CancellationToken cancellationToken)
         => await FindAsync(stream, id, consumers, letters, cancellationToken)
             .ConfigureAwait(false) is { } letter ? TypedResults.Ok(letter)
             : NoLetter(stream, id);
 
     private static async Task<Results<Ok<Requeued>, ProblemHttpResult>> RequeueAsync(
         PathName stream, string id, [FromServices] ConsumerGroupService consumers,
-        [FromServices] DeadLetters letters, CancellationToken cancellationToken)
+        [FromServices] IDeadLetters letters, CancellationToken cancellationToken)
         => await FindAsync(stream, id, consumers, letters, cancellationToken).ConfigureAwait(false) is not null
             && await letters.RequeueAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } entryId
             ? TypedResults.Ok(new Requeued(entryId))
@@ -168,7 +169,7 @@ public static class DeadLetterEndpoints
 
     private static async Task<Results<Ok<RequeuedAll>, ValidationProblem, ProblemHttpResult>> RequeueAllAsync(
         PathName stream, string? group, string? reason, string? type, Age? olderThan, Age? youngerThan, int? limit,
-        string? from, bool? dryRun, [FromServices] ConsumerGroupService consumers, [FromServices] DeadLetters letters,
+        string? from, bool? dryRun, [FromServices] ConsumerGroupService consumers, [FromServices] IDeadLetters letters,
         CancellationToken cancellationToken)
     {
         if (OwnGroups(consumers, stream) is not { Count: > 0 } own)
@@ -180,9 +181,9 @@ public static class DeadLetterEndpoints
             return Invalid("group",
                 $"Use a consumer group that this service has on '{stream}': {string.Join(", ", own.Order(StringComparer.Ordinal))}.");
         }
-        if (limit is < 1 or > DeadLetters.MaxPage)
+        if (limit is < 1 or > IDeadLetters.MaxPage)
         {
-            return Invalid("limit", string.Create(CultureInfo.InvariantCulture, $"Use a limit from 1 to {DeadLetters.MaxPage}."));
+            return Invalid("limit", string.Create(CultureInfo.InvariantCulture, $"Use a limit from 1 to {IDeadLetters.MaxPage}."));
         }
         var filter = new DeadLetterFilter
         {
@@ -192,33 +193,34 @@ public static class DeadLetterEndpoints
         try
         {
             var batch = dryRun == true ? await letters.CountAsync(stream, filter, from, cancellationToken).ConfigureAwait(false)
-                : await letters.RequeueAsync(stream, filter, limit ?? DeadLetters.MaxPage, from, cancellationToken).ConfigureAwait(false);
+                : await letters.RequeueAllAsync(stream, filter, from, limit ?? IDeadLetters.MaxPage, cancellationToken)
+                    .ConfigureAwait(false);
             return TypedResults.Ok(new RequeuedAll(batch.Count, batch.Next, dryRun == true));
         }
-        catch (ArgumentException e) when (e.ParamName == "from")
+        catch (ArgumentException e) when (e.ParamName == "cursor")
         {
-            return Invalid("from", "Use the value of 'next' from an earlier response.");
+            return InvalidCursor();
         }
     }
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
         PathName stream, string id, [FromServices] ConsumerGroupService consumers,
-        [FromServices] DeadLetters letters, CancellationToken cancellationToken)
+        [FromServices] IDeadLetters letters, CancellationToken cancellationToken)
         => await FindAsync(stream, id, consumers, letters, cancellationToken).ConfigureAwait(false) is not null
             && await letters.DeleteAsync(stream, id, cancellationToken).ConfigureAwait(false)
             ? TypedResults.NoContent()
             : NoLetter(stream, id);
 
     private static async Task<DeadLetter?> FindAsync(
-        string stream, string id, ConsumerGroupService consumers, DeadLetters letters,
+        string stream, string id, ConsumerGroupService consumers, IDeadLetters letters,
         CancellationToken cancellationToken)
-        => OwnGroups(consumers, stream) is { Count: > 0 } own && StreamEntryId.IsValid(id)
+        => OwnGroups(consumers, stream) is { Count: > 0 } own
             && await letters.FindAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } letter && own.Contains(letter.Group)
             ? letter
             : null;
 
     private static HashSet<string> OwnGroups(ConsumerGroupService consumers, string stream)
-        => [.. consumers.Registrations.Where(r => r.Streams.Contains(stream)).Select(r => r.Group)];
+        => [.. consumers.Registrations.Where(r => r.Stream == stream).Select(r => r.Group)];
 
     private static ProblemHttpResult NoStream(string stream)
         => TypedResults.Problem($"This service does not consume a stream named '{stream}'. GET /dead-letters lists its streams.", statusCode: StatusCodes.Status404NotFound,
@@ -227,6 +229,8 @@ public static class DeadLetterEndpoints
     private static ProblemHttpResult NoLetter(string stream, string id)
         => TypedResults.Problem($"This service has no dead letter '{id}' in the stream '{stream}'.",
             statusCode: StatusCodes.Status404NotFound, title: "Unknown dead letter", type: UnknownDeadLetter);
+
+    private static ValidationProblem InvalidCursor() => Invalid("from", "Use the value of 'next' from an earlier response.");
 
     private static ValidationProblem Invalid(string name, string message)
         => TypedResults.ValidationProblem(new Dictionary<string, string[]> { [name] = [message] });

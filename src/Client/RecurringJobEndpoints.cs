@@ -30,7 +30,7 @@ public static class RecurringJobEndpoints
     {
         ArgumentNullException.ThrowIfNull(routes);
         var group = routes.MapGroup("").WithTags("Recurring jobs");
-        group.MapGet("/jobs", async ([FromServices] RecurringJobs jobs, CancellationToken cancellationToken)
+        group.MapGet("/jobs", async ([FromServices] IRecurringJobs jobs, CancellationToken cancellationToken)
             => TypedResults.Ok(await jobs.ListAsync(cancellationToken).ConfigureAwait(false))).WithName("ListRecurringJobs")
             .WithSummary("Lists the recurring jobs of this service, with their last and next run.");
         Map("run", "RunRecurringJob", "Runs a job once, within a few seconds.", jobs => jobs.RunNowAsync);
@@ -38,9 +38,9 @@ public static class RecurringJobEndpoints
         Map("resume", "ResumeRecurringJob", "Ends the pause of a job.", jobs => jobs.ResumeAsync);
         return group;
 
-        void Map(string action, string name, string summary, Func<RecurringJobs, Func<string, CancellationToken, Task<bool>>> method)
+        void Map(string action, string name, string summary, Func<IRecurringJobs, Func<string, CancellationToken, Task<bool>>> method)
             => group.MapPost($"/jobs/{{job}}/{action}", async Task<Results<NoContent, ProblemHttpResult>> (
-                PathName job, [FromServices] RecurringJobs jobs, CancellationToken cancellationToken)
+                PathName job, [FromServices] IRecurringJobs jobs, CancellationToken cancellationToken)
                 => await method(jobs)(job, cancellationToken).ConfigureAwait(false)
                     ? TypedResults.NoContent()
                     : TypedResults.Problem($"This service has no recurring job '{job}'.", statusCode: StatusCodes.Status404NotFound,

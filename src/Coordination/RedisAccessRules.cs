@@ -19,7 +19,7 @@ public sealed class RedisAccessRules
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +client|unblock +role +info "
-        + "+cluster|nodes +asking +time +wait +waitaof +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
+        + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
         + "(~commit:* ~fence:* +get +getrange +set +del)";
 
     // The keys and channels that each list of commands applies to.
@@ -37,16 +37,17 @@ public sealed class RedisAccessRules
     public RedisAccessRules Records(params string[] names)
         => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
 
-    /// <summary>Allows publishing and scheduling events, and managing their dead letters.</summary>
+    /// <summary>Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.</summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams) => With(
-        $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams, stream => [$"~{stream}:*", $"&stream-schedule:{stream}:*"]);
+        $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams,
+        stream => [.. KeysOf(stream), $"&*stream-schedule:{stream}", $"&*stream-schedule:{stream}:*"]);
 
     /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
     /// <param name="group">The name of the group.</param>
     /// <param name="streams">The names of the streams.</param>
     public RedisAccessRules Handles(string group, params string[] streams)
-        => Publishes(streams).With(Groups, streams, stream => [$"~{stream}:*"]).With(Strings, [group], name => [$"~handled:*:{name}:*"])
+        => Publishes(streams).With(Groups, streams, KeysOf).With(Strings, [group], name => [$"~handled:*:{name}:*"])
             .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
@@ -58,6 +59,11 @@ public sealed class RedisAccessRules
     /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>
     public RedisAccessRules Locks(params string[] prefixes)
         => With($"{Strings} {Hashes} {SortedSets} {Lists} {Messages}", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]);
+
+    /// <summary>Allows acquiring leases with Redlock. Create the user on each lock node.</summary>
+    /// <inheritdoc cref="Locks" path="/param"/>
+    public RedisAccessRules Redlocks(params string[] prefixes)
+        => With($"{Strings} {Messages} +script|load", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]);
 
     /// <summary>Allows reading who holds locks and who waits for them.</summary>
     /// <inheritdoc cref="Locks" path="/param"/>
@@ -77,6 +83,9 @@ public sealed class RedisAccessRules
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
     public override string ToString() => string.Join(' ', _grants.Distinct().GroupBy(grant => grant.Commands, grant => grant.Pattern)
         .Select(selector => $"({string.Join(' ', selector)} {selector.Key})").Prepend(Connection));
+
+    // A name with a hash tag is itself the key of its stream.
+    private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

@@ -1,12 +1,13 @@
 using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Streams.Consuming;
+using Cronos;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Adds handlers and settings to one Redis deployment. <c>AddRedisCoordination</c> returns it.</summary>
+/// <summary>Adds handlers, jobs and settings to one Redis deployment. <c>AddRedisCoordination</c> returns it.</summary>
 public sealed class RedisCoordinationBuilder
 {
     private const DynamicallyAccessedMemberTypes Constructors = DynamicallyAccessedMemberTypes.PublicConstructors;
@@ -19,6 +20,8 @@ public sealed class RedisCoordinationBuilder
 
     /// <summary>Gets the name of the deployment's connection string.</summary>
     public string ConnectionName { get; }
+
+    private string? Key => Services.KeyOf(ConnectionName);
 
     /// <summary>Configures the default durability, the default retention and the JSON options.</summary>
     public RedisCoordinationBuilder Configure(Action<RedisCoordinationOptions> configure)
@@ -82,10 +85,85 @@ public sealed class RedisCoordinationBuilder
         where TMessage : class
         where THandler : class, IChannelHandler<TMessage>
     {
-        var key = Services.KeyOf(ConnectionName);
+        var key = Key;
         Services.TryAddScoped<THandler>();
         Services.AddSingleton<IHostedService>(
             provider => ActivatorUtilities.CreateInstance<ChannelHandlerService<TMessage, THandler>>(provider.Deployment(key)));
+        return this;
+    }
+
+    /// <summary>
+    /// Runs a background service on exactly one instance of your application: the one that holds a lease. When that instance stops or loses
+    /// the lease, another instance creates and starts the service. The service's constructor can take an <see cref="ILease"/>, whose
+    /// fencing token the service can pass to a database.
+    /// </summary>
+    /// <remarks>
+    /// If <c>ExecuteAsync</c> throws an exception, the service is started again after one second, possibly on another instance. If the
+    /// method returns, the service is not started again until the instance stops.
+    /// </remarks>
+    /// <typeparam name="TService">The service. Each start creates a new object in its own scope.</typeparam>
+    /// <param name="name">The name of the service, which must be the same on all instances. The lease is named <c>leader:NAME</c>.</param>
+    /// <param name="configure">
+    /// Configures the lease; null for the defaults. After a crash, another instance takes over when <see cref="LeaseOptions.Ttl"/> has
+    /// expired.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The name is empty or already used by another leader service, or an option is out of range.
+    /// </exception>
+    public RedisCoordinationBuilder AddLeaderService<[DynamicallyAccessedMembers(Constructors)] TService>(
+        string name, Action<LeaseOptions>? configure = null)
+        where TService : BackgroundService
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        var options = new LeaseOptions();
+        configure?.Invoke(options);
+        Services.TryAddScoped<TService>();
+        return AddUnderLease($"leader:{name}", options, provider => provider.GetRequiredService<TService>());
+    }
+
+    /// <summary>
+    /// Runs a job on the schedule of a cron expression. Each occurrence runs on one instance of your application, and never while an
+    /// earlier one is still running.
+    /// </summary>
+    /// <typeparam name="TJob">The job. Each run creates a new object in its own scope.</typeparam>
+    /// <param name="name">The name of the job, which must be the same on all instances. The lease is named <c>job:NAME</c>.</param>
+    /// <param name="cron">
+    /// A cron expression with five fields, or with six fields if it starts with the seconds. See https://github.com/HangfireIO/Cronos.
+    /// </param>
+    /// <param name="configure">Configures the job, for example its time zone; null for the defaults.</param>
+    /// <exception cref="ArgumentException">The name is empty or already used by another job, or an option is out of range.</exception>
+    /// <exception cref="FormatException">The cron expression is invalid.</exception>
+    public RedisCoordinationBuilder AddRecurringJob<[DynamicallyAccessedMembers(Constructors)] TJob>(
+        string name, string cron, Action<RecurringJobOptions>? configure = null)
+        where TJob : class, IRecurringJob
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        ArgumentException.ThrowIfNullOrWhiteSpace(cron);
+        var options = new RecurringJobOptions();
+        configure?.Invoke(options);
+        options.Validate();
+        var hasSeconds = cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries).Length == 6;
+        var schedule = new RecurringJobSchedule(
+            name, CronExpression.Parse(cron, hasSeconds ? CronFormat.IncludeSeconds : CronFormat.Standard), options);
+        Services.AddKeyedSingleton(Key, schedule).TryAddScoped<TJob>();
+        return AddUnderLease(
+            schedule.Lease, options.Lease, provider => ActivatorUtilities.CreateInstance<RecurringJobService<TJob>>(provider, schedule));
+    }
+
+    private RedisCoordinationBuilder AddUnderLease(string lease, LeaseOptions options, Func<IServiceProvider, BackgroundService> create)
+    {
+        LeaseKeys.Validate(lease);
+        options.Validate();
+        var (key, name) = (Key, new LeaderServiceName(ConnectionName, lease));
+        if (Services.Any(service => service.ServiceType == typeof(LeaderServiceName) && name.Equals(service.ImplementationInstance)))
+        {
+            throw new ArgumentException(
+                $"A service with the lease '{lease}' is already registered. Only one of them would run. Use another name.", nameof(lease));
+        }
+        Services.AddSingleton(name).TryAddScoped<ScopedLease>();
+        Services.TryAddScoped<ILease>(provider => provider.GetRequiredService<ScopedLease>());
+        Services.AddSingleton<IHostedService>(provider => ActivatorUtilities.CreateInstance<LeaderService>(
+            provider.Deployment(key), lease, options, (IServiceProvider scope) => create(scope.Deployment(key))));
         return this;
     }
 
@@ -100,4 +178,7 @@ public sealed class RedisCoordinationBuilder
             configure(all(options)[type]);
         });
     }
+
+    /// <summary>Marks the name of a lease as used by a leader service or a recurring job.</summary>
+    private sealed record LeaderServiceName(string ConnectionName, string Lease);
 }

@@ -63,7 +63,7 @@ public static class RegionConfiguration
         ArgumentNullException.ThrowIfNull(builder);
         if (builder.Configuration.HasRegion())
         {
-            builder.Services.AddRedisRegion((options, _) => options.Bind(builder.Configuration));
+            builder.Services.AddRedisRegion(options => options.Bind(builder.Configuration));
             builder.Services.AddHealthChecks().AddCheck<RegionHealthCheck>("region", tags: ["ready"]);
         }
         return builder;
@@ -86,7 +86,7 @@ public static class RegionConfiguration
         {
             throw new InvalidOperationException($"No region is configured: set {Section}:Name, both regions and the witnesses.");
         }
-        builder.Services.AddRedisRegion((options, _) => options.Bind(builder.Configuration)).AddRedisRegionAgent();
+        builder.Services.AddRedisRegion(options => options.Bind(builder.Configuration)).AddRedisRegionAgent();
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
         builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
         builder.Services.AddHealthChecks().AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);

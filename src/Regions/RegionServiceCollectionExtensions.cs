@@ -19,15 +19,15 @@ public static class RegionServiceCollectionExtensions
     /// Configures the options. A service needs <see cref="RegionOptions.Name"/> and the definition of that region. An agent or an operator
     /// also needs the other region and the witnesses.
     /// </param>
-    public static IServiceCollection AddRedisRegion(this IServiceCollection services, Action<RegionOptions, IServiceProvider> configure)
+    public static IServiceCollection AddRedisRegion(this IServiceCollection services, Action<RegionOptions> configure)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(configure);
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddSingleton(provider =>
+        services.TryAddSingleton(_ =>
         {
             var options = new RegionOptions();
-            configure(options, provider);
+            configure(options);
             return options;
         });
         services.TryAddSingleton(provider => new RegionMonitor(provider.GetRequiredService<RegionOptions>(),

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
+using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Regions;
 using AspireRedis.Coordination;
 using AspireRedis.Testing;
@@ -36,6 +37,8 @@ public sealed class RegionShopTests : IDisposable
         await _http.PutProductAsync("chair", stock: 20, inventory: us.Inventory.Address);
         var before = await PlacedAsync(us, "before");
         await MailedAsync(shop, before);
+        // If the other region had to confirm the order again, its email would get the same Message-ID.
+        Assert.Contains(await StateReader.MailsAsync(shop.MailDirectory), m => m.MessageId == $"{before}-confirmed@example.org");
 
         // The standby must reject orders and product changes.
         await RefusesAsync(eu, "us");

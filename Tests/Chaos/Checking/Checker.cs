@@ -74,6 +74,10 @@ internal static class Checker
             {
                 yield return new(ViolationKind.StockNotConserved, $"{product.Sku}: {product.Initial} initially, {units} sold, {left} left");
             }
+            if (product is not { Reserved: 0, Unpaid: 0 })
+            {
+                yield return new(ViolationKind.ItemsStillReserved, $"{product.Sku}: {product.Reserved} reserved, {product.Unpaid} unpaid");
+            }
             if (product.Counted != units)
             {
                 yield return new(ViolationKind.SalesMiscounted, $"{product.Sku}: {units} sold, {product.Counted} counted");

@@ -1,5 +1,6 @@
-using System.Globalization;
+using System.Text.Json;
 using AspireRedis.Contracts;
+using AspireRedis.Testing;
 using AspireRedis.Topology;
 using MimeKit;
 using StackExchange.Redis;
@@ -13,8 +14,11 @@ internal sealed class StateReader : IAsyncDisposable
 {
     private const int PageSize = 1000;
 
-    // The length of an order ID.
-    private const int IdLength = 32;
+    // The lowest value of Orders:RetentionPeriod.
+    private static readonly TimeSpan s_minRetentionPeriod = TimeSpan.FromDays(2);
+
+    // If the shop renames a property, reading must fail. Otherwise, the checker would compare zeros.
+    private static readonly JsonSerializerOptions s_json = new(JsonSerializerOptions.Web) { RespectRequiredConstructorParameters = true };
 
     private readonly ConnectionMultiplexer _connection;
 
@@ -41,73 +45,45 @@ internal sealed class StateReader : IAsyncDisposable
         return new StateReader(await ConnectionMultiplexer.ConnectAsync(options), partitions ?? new ShopPartitions(1));
     }
 
-    /// <returns>Null if all events are handled and no reservation is open; otherwise, a description of the remaining work.</returns>
-    public async Task<string?> UnsettledAsync()
-    {
-        foreach (var stream in _partitions.Streams)
-        {
-            // Does not use the group's "lag" field. After a failover, the new primary may have counted too few reads, and the lag then
-            // stays wrong.
-            var last = (await Database.StreamInfoAsync(stream)).LastGeneratedId;
-            foreach (var group in await Database.StreamGroupInfoAsync(stream))
-            {
-                if (group.PendingMessageCount > 0 || group.LastDeliveredId != last)
-                {
-                    return $"group {group.Name} of {stream}: {group.PendingMessageCount} pending entries; last entry read: {group.LastDeliveredId}, last entry: {last}";
-                }
-            }
-            if (await Database.KeyExistsAsync($"{stream}:dead"))
-            {
-                return $"{stream}:dead has {await Database.StreamLengthAsync($"{stream}:dead")} entries";
-            }
-        }
-        var open = 0L;
-        for (var i = 0; i < _partitions.Count; i++)
-        {
-            open += await Database.SortedSetLengthAsync(ShopPartitions.KeyIn("reservation_deadlines", _partitions.Products, i));
-        }
-        return open > 0 ? $"{open} reservations are still open" : null;
-    }
+    /// <inheritdoc cref="ShopStreams.UnsettledAsync"/>
+    public Task<string?> UnsettledAsync() => new ShopStreams(_partitions).UnsettledAsync(Database);
 
+    /// <summary>Returns the placed orders. Leaves out the records without lines, which only prevent an order from being placed.</summary>
     public async Task<IReadOnlyList<StoredOrder>> OrdersAsync()
-        => await ReadAsync(_partitions.Count == 1 ? "order:{*}" : "order:{orders:*}:" + new string('?', IdLength), async key =>
-        {
-            var fields = (await Database.HashGetAllAsync(key)).ToDictionary(f => (string)f.Name!, f => (string)f.Value!);
-            // Each line has the format "QUANTITY PRICE SKU".
-            var lines = fields.Where(f => f.Key.StartsWith("line:", StringComparison.Ordinal)).Select(f => f.Value.Split(' '))
-                .Select(l => new Line(l[2], int.Parse(l[0], CultureInfo.InvariantCulture)));
-            return new StoredOrder(IdOf(key), fields["user_id"], fields["status"], [.. lines]);
-        });
+        => [.. (await ReadAsync<OrderRecord>("order")).Where(order => order.Value.Lines.Length > 0)
+            .Select(order => new StoredOrder(order.Key, order.Value.UserId ?? "", order.Value.Steps[^1].Status, order.Value.Lines))];
 
     /// <param name="initial">The stock at the beginning of the run, by SKU.</param>
     public async Task<IReadOnlyList<StoredProduct>> ProductsAsync(IReadOnlyDictionary<string, int> initial)
-        => await Task.WhenAll(initial.Select(async product =>
-        {
-            var fields = await Database.HashGetAsync(
-                ShopPartitions.KeyOf("product", _partitions.Products, product.Key), ["on_hand", "reserved", "sold"]);
-            return new StoredProduct(product.Key, product.Value, (int?)fields[0] - (int?)fields[1], (int?)fields[2] ?? 0);
-        }));
+    {
+        var (products, sales) = (await ReadAsync<ProductRecord>("product"), await ReadAsync<SalesRecord>("product-sales"));
+        var unpaid = (await ReadAsync<ItemsRecord>("unpaid-items")).ToLookup(items => items.Key.Split('/')[0], items => items.Value);
+        return [.. initial.Keys.Select(sku => products.GetValueOrDefault(sku) is not { } product ? new(sku, initial[sku], null, 0)
+            : new StoredProduct(sku, initial[sku], product.OnHand - product.Reserved, sales.GetValueOrDefault(sku)?.UnitsSold ?? 0,
+                product.Reserved, unpaid[sku].Sum(items => items.Quantity)))];
+    }
 
     /// <summary>Returns the SKUs of all stored products.</summary>
-    public Task<IReadOnlyList<string>> SkusAsync() => ReadAsync("product:{*}", key => Task.FromResult(IdOf(key)));
+    public async Task<IReadOnlyList<string>> SkusAsync() => [.. (await ReadAsync<ProductRecord>("product")).Keys];
 
-    /// <summary>Returns whether old orders have been deleted. If so, the orders no longer show how many items were sold.</summary>
-    public async Task<bool> HasDeletedOrdersAsync()
+    /// <summary>Returns whether old orders may have been deleted. If so, the orders no longer show how many items were sold.</summary>
+    public async Task<bool> MayHaveDeletedOrdersAsync()
     {
-        const string Settled = "orders:settled";
-        if (!await Database.KeyExistsAsync(Settled))
+        var old = (DateTimeOffset.UtcNow - s_minRetentionPeriod).ToUnixTimeMilliseconds();
+        foreach (var stream in new ShopStreams(_partitions).OrderPaid)
         {
-            return false;
+            var info = (await Database.ExecuteAsync("XINFO", "STREAM", (RedisKey)stream)).ToDictionary();
+            if ((long)info["entries-added"] > (long)info["length"] || await Database.StreamRangeAsync(stream, maxId: old, count: 1) is [_])
+            {
+                return true;
+            }
         }
-        var info = (await Database.ExecuteAsync("XINFO", "STREAM", Settled)).ToDictionary();
-        return (long)info["entries-added"] > (long)info["length"];
+        return false;
     }
 
     public async Task<IReadOnlyList<HeldItems>> HeldAsync()
-        => [.. (await ReadAsync(_partitions.Count == 1 ? "product:{*}:reservation:*" : "product:{products:*}:*:reservation:*", async key =>
-            new HeldItems(IdOf(key), key[(key.LastIndexOf(':') + 1)..], (int?)await Database.HashGetAsync(key, "quantity") ?? 0)))
-            // After its items were returned, a reservation remains stored for a while, but without a quantity.
-            .Where(items => items.Quantity > 0)];
+        => [.. (await ReadAsync<ItemsRecord>("reserved-items"))
+            .Select(items => new HeldItems(items.Key.Split('/')[0], items.Key.Split('/')[1], items.Value.Quantity))];
 
     public static async Task<IReadOnlyList<SentMail>> MailsAsync(string folder)
     {
@@ -124,23 +100,32 @@ internal sealed class StateReader : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _connection.DisposeAsync();
 
-    private async Task<IReadOnlyList<T>> ReadAsync<T>(string pattern, Func<string, Task<T>> read)
+    /// <summary>Returns all records of a type by ID. The key is <c>TYPE:{PARTITION}:ID</c>, and the value is a version and JSON.</summary>
+    private async Task<Dictionary<string, T>> ReadAsync<T>(string type)
     {
-        var all = new List<T>();
-        // SCAN may return a key more than once, for example while its slot is being moved.
-        var seen = new HashSet<string>(StringComparer.Ordinal);
+        var all = new Dictionary<string, T>(StringComparer.Ordinal);
         foreach (var server in _connection.GetServers().Where(s => s is { IsConnected: true, IsReplica: false }))
         {
-            await foreach (var page in server.KeysAsync(pattern: pattern, pageSize: PageSize).Chunk(PageSize))
+            await foreach (var page in server.KeysAsync(pattern: type + ":{*}:*", pageSize: PageSize).Chunk(PageSize))
             {
-                all.AddRange(await Task.WhenAll(page.Select(k => (string)k!).Where(seen.Add).ToList().Select(read)));
+                var values = await Task.WhenAll(page.Select(key => Database.StringGetAsync(key)));
+                // SCAN may return a key that has expired since, or return a key twice while its slot is being moved.
+                foreach (var (key, value) in page.Zip(values).Where(found => !found.Second.IsNull))
+                {
+                    all[$"{key}".Split("}:", 2)[1]] = JsonSerializer.Deserialize<T>($"{value}".Split(' ', 2)[1], s_json)!;
+                }
             }
         }
         return all;
     }
 
-    /// <summary>Returns the ID in a key name: the text in braces, or the text after the braces if the keys are partitioned.</summary>
-    private string IdOf(string key)
-        => _partitions.Count == 1 ? key[(key.IndexOf('{', StringComparison.Ordinal) + 1)..key.IndexOf('}', StringComparison.Ordinal)]
-            : key[(key.IndexOf('}', StringComparison.Ordinal) + 2)..].Split(':')[0];
+    private sealed record OrderRecord(Line[] Lines, StepRecord[] Steps, string? UserId = null);
+
+    private sealed record StepRecord(string Status);
+
+    private sealed record ProductRecord(int OnHand, int Reserved);
+
+    private sealed record SalesRecord(int UnitsSold);
+
+    private sealed record ItemsRecord(int Quantity);
 }

@@ -33,6 +33,9 @@ internal enum ViolationKind
     /// <summary>Items are still reserved after the deadline, although they belong to no order.</summary>
     ItemsNotGivenBack,
 
+    /// <summary>All events are handled, but items still count as reserved or unpaid.</summary>
+    ItemsStillReserved,
+
     /// <summary>The number of sales counted by the consumer group <c>sales</c> does not match the orders.</summary>
     SalesMiscounted,
 
@@ -57,7 +60,7 @@ internal enum ViolationKind
     /// <summary>After a fault ended, the shop did not become healthy or did not accept orders.</summary>
     NotRecovered,
 
-    /// <summary>Long after the last order, there were still unhandled events or open reservations.</summary>
+    /// <summary>Long after the last order, there were still unhandled events or running timers.</summary>
     NotSettled,
 }
 

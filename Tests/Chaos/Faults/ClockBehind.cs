@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Contracts;
+using AspireRedis.Testing;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 
@@ -8,8 +9,8 @@ namespace AspireRedis.Chaos.Faults;
 /// <summary>
 /// Makes a new primary reuse the stream IDs of events that were lost in the failover, as happens if its clock is behind. To simulate this
 /// without changing a clock, the class sets the last ID of each stream ten minutes ahead. All servers then generate IDs by incrementing the
-/// last one. Next, the class disconnects the replicas and appends events that exist only on the old primary. Real orders do not cause such
-/// events, because services publish an event only after the replicas have acknowledged the order.
+/// last one. Next, the class disconnects the replicas and appends events that exist only on the old primary. Real orders would cause too
+/// few such events, because each waits until the replicas have acknowledged it.
 /// </summary>
 internal sealed class ClockBehind
 {
@@ -30,14 +31,16 @@ internal sealed class ClockBehind
     private readonly bool _naive;
     private readonly HashSet<string> _inHand = new(StringComparer.Ordinal);
 
-    private readonly ShopPartitions _partitions;
+    private readonly ShopStreams _streams;
 
     private ClockBehind(RedisTopology topology, ShopPartitions partitions, bool naive)
     {
         _topology = topology;
-        _partitions = partitions;
+        _streams = new ShopStreams(partitions);
         _naive = naive;
     }
+
+    private string NaiveStream => _streams.OrderPaid.Single();
 
     /// <param name="topology">The topology of the servers.</param>
     /// <param name="primary">The current primary.</param>
@@ -50,7 +53,7 @@ internal sealed class ClockBehind
     {
         await using var connection = await ConnectAsync(topology, primary);
         var ahead = string.Create(CultureInfo.InvariantCulture, $"{(DateTimeOffset.UtcNow + s_ahead).ToUnixTimeMilliseconds()}-0");
-        foreach (var stream in partitions.Streams)
+        foreach (var stream in new ShopStreams(partitions).All)
         {
             await connection.GetDatabase().ExecuteAsync("XSETID", stream, ahead);
         }
@@ -74,11 +77,11 @@ internal sealed class ClockBehind
     private async Task AppendLostEventsAsync(IDatabase database)
     {
         var lasts = new List<(RedisKey Stream, StreamEntry Entry)>();
-        foreach (var partition in _partitions.OrderPlaced.AllPartitions)
+        foreach (var stream in _naive ? _streams.OrderPaid : _streams.OrderPaid.Concat(_streams.OrderPlaced))
         {
-            if (await database.StreamRangeAsync(partition.Key, count: 1, messageOrder: Order.Descending) is [var entry])
+            if (await database.StreamRangeAsync(stream, count: 1, messageOrder: Order.Descending) is [var entry])
             {
-                lasts.Add((partition.Key, entry));
+                lasts.Add((stream, entry));
             }
         }
         if (lasts.Count == 0)
@@ -107,8 +110,8 @@ internal sealed class ClockBehind
     private async Task AppendIntoNaiveHandAsync(IDatabase database, NameValueEntry[] fields)
     {
         var transaction = database.CreateTransaction();
-        var append = transaction.StreamAddAsync(Topics.OrderPlaced.Key, fields);
-        var read = transaction.StreamReadGroupAsync(Topics.OrderPlaced.Key, Group, "naive", StreamPosition.NewMessages);
+        var append = transaction.StreamAddAsync(NaiveStream, fields);
+        var read = transaction.StreamReadGroupAsync(NaiveStream, Group, "naive", StreamPosition.NewMessages);
         await transaction.ExecuteAsync();
         if (!(await read).Any(e => e.Id == append.Result))
         {
@@ -139,12 +142,12 @@ internal sealed class ClockBehind
             {
                 var database = connection.GetDatabase();
                 var reply = await database.ExecuteAsync("XREADGROUP", "GROUP", Group, "naive", "COUNT", 1,
-                    "BLOCK", (long)s_block.TotalMilliseconds, "STREAMS", (RedisKey)Topics.OrderPlaced.Key, ">");
+                    "BLOCK", (long)s_block.TotalMilliseconds, "STREAMS", (RedisKey)NaiveStream, ">");
                 foreach (var entry in reply.IsNull ? [] : (RedisResult[])reply[0][1]!)
                 {
                     var id = (string)entry[0]!;
                     // The naive consumer leaves all other events pending, and the real consumers claim them.
-                    if (_inHand.Contains(id) && await database.StreamAcknowledgeAsync(Topics.OrderPlaced.Key, Group, id) == 1)
+                    if (_inHand.Contains(id) && await database.StreamAcknowledgeAsync(NaiveStream, Group, id) == 1)
                     {
                         Interlocked.Increment(ref mistaken);
                     }

@@ -97,7 +97,7 @@ internal sealed class Customers(
         var began = Stopwatch.GetTimestamp();
         for (var attempt = number; TimeProvider.System.GetUtcNow() < deadline && !refused; attempt++)
         {
-            var (status, orderId, redirected) = await AskAsync(Choose(attempt), userId, email, lines,
+            var (isFinal, orderId, redirected) = await AskAsync(Choose(attempt), userId, email, lines,
                 AsksForRegion && number % AskingForRegion == 0);
             if (orderId is not null)
             {
@@ -112,7 +112,7 @@ internal sealed class Customers(
                 }
                 continue;
             }
-            refused = status is { } answer && !IsFailure(answer);
+            refused = isFinal;
             // A customer follows the first redirect to the active region almost immediately. The delay increases with each further
             // redirect. While no region is active, each region redirects to the other, and without the delay, hundreds of customers would
             // retry constantly.
@@ -126,15 +126,14 @@ internal sealed class Customers(
     private Uri Choose(int attempt)
         => readiness?.Ready is { Count: > 0 } ready ? ready[attempt % ready.Count] : orders[attempt % orders.Count];
 
-    private static bool IsFailure(HttpStatusCode status)
-        => status is not (HttpStatusCode.Created or HttpStatusCode.Conflict or HttpStatusCode.NotFound
-        or HttpStatusCode.UnprocessableEntity or HttpStatusCode.BadRequest);
+    private static bool IsFinal(HttpStatusCode status) => status is HttpStatusCode.Created or HttpStatusCode.Conflict
+        or HttpStatusCode.NotFound or HttpStatusCode.UnprocessableEntity or HttpStatusCode.BadRequest;
 
     /// <summary>
-    /// Sends one request. The status is null if there was no response. The order ID is set for status 201. IsRedirected is true for a
+    /// Sends one request. IsFinal is false if the customer must retry. The order ID is set for status 201. IsRedirected is true for a
     /// response with status 503 that contains the active region's name.
     /// </summary>
-    private async Task<(HttpStatusCode? Status, string? OrderId, bool IsRedirected)> AskAsync(Uri instance, string userId, string email,
+    private async Task<(bool IsFinal, string? OrderId, bool IsRedirected)> AskAsync(Uri instance, string userId, string email,
         IReadOnlyList<Line> lines, bool forRegion)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, new Uri(instance, "/orders"))
@@ -157,18 +156,21 @@ internal sealed class Customers(
                 orderId = placed.GetProperty("orderId").GetString()!;
                 history.Accept(orderId, instance, Stopwatch.GetElapsedTime(begin), placed.GetProperty("durability").GetString() == "region");
             }
+            var problem = orderId is null ? await response.Content.ReadAsStringAsync() : "";
             var redirected = response.StatusCode == HttpStatusCode.ServiceUnavailable
-                && (await response.Content.ReadAsStringAsync()).Contains("\"activeRegion\"", StringComparison.Ordinal);
+                && problem.Contains("\"activeRegion\"", StringComparison.Ordinal);
+            // This status 409 means that an earlier attempt is still running, and may yet place the order.
+            var isFinal = IsFinal(response.StatusCode) && !problem.Contains("idempotency-key-in-use", StringComparison.Ordinal);
             history.Answer(instance, ((int)response.StatusCode).ToString(CultureInfo.InvariantCulture),
-                IsFailure(response.StatusCode) && !redirected, Stopwatch.GetElapsedTime(begin));
-            return (response.StatusCode, orderId, redirected);
+                !isFinal && !redirected, Stopwatch.GetElapsedTime(begin));
+            return (isFinal, orderId, redirected);
         }
         // HttpClient throws a bare SocketException if the connection is reset while it is being established.
         catch (Exception e) when (e is HttpRequestException or OperationCanceledException or IOException or SocketException)
         {
             history.Answer(instance, e is OperationCanceledException ? "timeout" : "disconnected", failed: true,
                 Stopwatch.GetElapsedTime(begin));
-            return (null, null, false);
+            return (false, null, false);
         }
     }
 }

@@ -104,7 +104,7 @@ internal sealed class RegionSite : IAsyncDisposable
     /// <summary>Returns the environment variables of a service, with the connection string for its own Redis user.</summary>
     private Dictionary<string, string?> SettingsOf(ServiceInstance service)
     {
-        var user = ShopRedisUsers.Of(service.Project).Name;
+        var user = ShopService.All.Single(s => s.Project == service.Project).User;
         var settings = new Dictionary<string, string?>(_serviceSettings)
         {
             ["ConnectionStrings__redis"] = Redis.Topology.ConnectionStringAs(user),

@@ -43,13 +43,15 @@ internal static class StoredShop
     private static async Task<IEnumerable<Violation>> CheckAsync(StateReader reader)
     {
         // Uses the order ID as the customer ID, because the checker expects one order per customer, but real customers may have several.
-        var orders = (await reader.OrdersAsync()).Select(o => o with { UserId = o.OrderId }).ToList();
+        // For the stock, a cancelled or refunded order is the same as a rejected one.
+        var orders = (await reader.OrdersAsync())
+            .Select(o => o with { UserId = o.OrderId, Status = o.Status is "cancelled" or "refunded" ? "rejected" : o.Status }).ToList();
         var purchases = orders.Select(o => new Purchase(o.OrderId, "", o.Lines, o.Status == "confirmed", [o.OrderId], Refused: false));
         var sold = orders.Where(o => o.Status != "rejected").SelectMany(o => o.Lines).ToLookup(l => l.Sku, l => l.Quantity);
         var skus = await reader.SkusAsync();
         var products = (await reader.ProductsAsync(skus.ToDictionary(sku => sku, _ => 0)))
             .Select(p => p with { Initial = (p.Left ?? 0) + sold[p.Sku].Sum() });
-        if (await reader.HasDeletedOrdersAsync())
+        if (await reader.MayHaveDeletedOrdersAsync())
         {
             products = products.Select(p => p with { Counted = sold[p.Sku].Sum() });
         }

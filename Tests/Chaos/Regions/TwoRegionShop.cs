@@ -46,10 +46,10 @@ internal sealed class TwoRegionShop : IAsyncDisposable
             var options = new RedisTopologyOptions { Replicas = 1, ServerSettings = ["crash-memcheck-enabled no"] }.ForShop();
             shop._regions = await LocalRegions.StartAsync(Path.Combine(directory, "redis"), options, latency, FirstActive, FirstStandby,
                 cancellationToken: cancellationToken);
-            var level = durability.ToString();
             var settings = new Dictionary<string, string?>
             {
-                ["Orders__Durability"] = level, ["Reservations__Durability"] = level, ["Mail__Durability"] = level,
+                // ShopUnderTest gives the reasons for these settings.
+                ["Redis__Durability"] = $"{durability}", ["Reservations__AlwaysAllowedItems"] = "1000000",
                 ["Reservations__UnplacedOrderTimeout"] = "00:00:20", ["Consumer__MinIdle"] = "00:00:05",
             };
             string[] names = [FirstActive, FirstStandby];

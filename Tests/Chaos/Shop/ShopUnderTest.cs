@@ -55,8 +55,9 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         _environment = ShopServices.Environment(
             connectionString, Orders.Select(s => s.Address.ToString()), Inventory.Select(s => s.Address.ToString()),
             MailDirectory);
-        _environment["Orders__Durability"] = _environment["Reservations__Durability"] = _environment["Mail__Durability"] =
-            durability.ToString();
+        _environment["Redis__Durability"] = durability.ToString();
+        // All customers have the same address. Their common limit for unpaid items must not be what prevents overselling.
+        _environment["Reservations__AlwaysAllowedItems"] = "1000000";
         // Shorter than the default, because the run ends only after all abandoned reservations have expired.
         _environment["Reservations__UnplacedOrderTimeout"] = "00:00:20";
         _environment["Consumer__MinIdle"] = "00:00:05";

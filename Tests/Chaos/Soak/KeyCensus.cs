@@ -5,33 +5,39 @@ using StackExchange.Redis;
 namespace AspireRedis.Chaos.Soak;
 
 /// <summary>
-/// Counts the keys of each kind in a shop with one partition. docs/flow.md and docs/streams.md list the kinds. Any other key is considered
-/// a leak.
+/// Counts the keys of each kind in a shop. Any other key is considered a leak.
 /// </summary>
 /// <param name="Counts">The number of keys of each kind.</param>
 /// <param name="Unexplained">Examples of keys of an unknown kind.</param>
 /// <param name="UnexplainedCount">The number of keys of an unknown kind.</param>
-internal sealed partial record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadOnlyList<string> Unexplained, int UnexplainedCount)
+internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadOnlyList<string> Unexplained, int UnexplainedCount)
 {
     private const int PageSize = 5000;
     private const int Shown = 20;
 
+    private const string Tag = @"\{[^{}]+\}";
+    private const string Id = "[0-9a-f]{32}";
+    private const string Stream = $"(events:(order-(placed|paid|ended)|payments|reservation-overdue)|email_stream):{Tag}";
+    private const string Lock = $"(inventory_lock|idempotency-lock|lock:[a-z-]+|job:delete-old-orders):{Tag}[^{{}}]*?";
+
+    // The first kind that matches applies.
     private static readonly KeyKind[] s_kinds =
     [
-        new("order", false, Order()),
-        new("idempotency key", false, Idempotency()),
-        new("reservation", false, Reservation()),
-        new("customer's orders", false, Customer()),
-        new("closed order", false, Closed()),
-        new("product", false, Product()),
-        new("last fencing token of a product", false, Fence()),
-        new("shared by the whole shop", false, Singleton()),
-        new("instances of a consumer group", false, Instances()),
-        new("lease or its queue", true, Lease()),
-        new("cached list", true, Cached()),
-        new("rate limit", true, RateLimit()),
-        new("unfinished work", true, Open()),
-        new("switchover", true, Switchover()),
+        new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
+        new("idempotency key", false, $"idempotency-(claim|answer):{Tag}:{Id}"),
+        new("result of a handler or request", false, $"handled:{Tag}:[a-z]+:[^:]+"),
+        new("receipt of a commit", false, $"commit:{Tag}:{Id}"),
+        new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
+        new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
+        new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
+        new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
+        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:by-[a-z]+|[a-z_:-]+:partitions|job:[^:]+:last:{Tag}"),
+        new("instances of a consumer group", false, $"{Stream}:(instances|handler):.+"),
+        new("last fencing token of a lock", false, $"{Lock}:fence"),
+        new("lease or its queue", true, Lock),
+        new("rate limit", true, "ratelimit:.+"),
+        new("unfinished work", true, $"{Stream}:scheduled?|unpaid-items:.+"),
+        new("switchover", true, "redis:switchover"),
     ];
 
     /// <summary>Gets the total number of keys.</summary>
@@ -55,7 +61,7 @@ internal sealed partial record KeyCensus(IReadOnlyDictionary<string, int> Counts
         await foreach (var key in connection.GetServers().Single().KeysAsync(pageSize: PageSize).WithCancellation(cancellationToken))
         {
             var name = (string)key!;
-            if (s_kinds.FirstOrDefault(k => k.Pattern.IsMatch(name)) is { } kind)
+            if (s_kinds.FirstOrDefault(k => k.Keys.IsMatch(name)) is { } kind)
             {
                 counts[kind.Name] = counts.GetValueOrDefault(kind.Name) + 1;
                 continue;
@@ -69,52 +75,13 @@ internal sealed partial record KeyCensus(IReadOnlyDictionary<string, int> Counts
         return new KeyCensus(counts, unexplained, unexplainedCount);
     }
 
-    [GeneratedRegex(@"^order:\{[0-9a-f]{32}\}$")]
-    private static partial Regex Order();
-
-    [GeneratedRegex(@"^order:\{[0-9a-f]{32}\}:closed$")]
-    private static partial Regex Closed();
-
-    [GeneratedRegex(@"^idempotency:\{[0-9A-F]{64}\}$")]
-    private static partial Regex Idempotency();
-
-    [GeneratedRegex(@"^product:\{[^{}]+\}:reservation:[0-9a-f]{32}$")]
-    private static partial Regex Reservation();
-
-    [GeneratedRegex(@"^customer:\{[^{}]+\}:(orders|decline-mail)$")]
-    private static partial Regex Customer();
-
-    [GeneratedRegex(@"^product:\{[^{}]+\}$")]
-    private static partial Regex Product();
-
-    [GeneratedRegex(@"^inventory_lock:\{[^{}]+\}:fence$")]
-    private static partial Regex Fence();
-
-    [GeneratedRegex("^(products:(by-sku|indexed|changes)|orders:settled|events:(order-placed|payment-result)|email_stream)$")]
-    private static partial Regex Singleton();
-
-    [GeneratedRegex("^(events:(order-placed|payment-result)|email_stream):instances:[a-z-]+$")]
-    private static partial Regex Instances();
-
-    [GeneratedRegex(@"^(inventory_lock:\{[^{}]+\}(:queue)?|cache_lock:\{[0-9]+\}(:queue)?)$")]
-    private static partial Regex Lease();
-
-    [GeneratedRegex("^cache:")]
-    private static partial Regex Cached();
-
-    [GeneratedRegex("^ratelimit:")]
-    private static partial Regex RateLimit();
-
-    [GeneratedRegex("^(reservation_deadlines|orders:unsettled|events:payment-result:scheduled?)$")]
-    private static partial Regex Open();
-
-    [GeneratedRegex("^redis:switchover$")]
-    private static partial Regex Switchover();
-
     /// <param name="Name">The name of the kind.</param>
     /// <param name="IsPassing">
     /// Whether such keys are short-lived. They are deleted when the work that they belong to is done, or within a minute.
     /// </param>
-    /// <param name="Pattern">The pattern that matches the key names.</param>
-    private sealed record KeyKind(string Name, bool IsPassing, Regex Pattern);
+    /// <param name="Pattern">The regular expression for a whole key name.</param>
+    private sealed record KeyKind(string Name, bool IsPassing, string Pattern)
+    {
+        public Regex Keys { get; } = new($"^(?:{Pattern})$");
+    }
 }

@@ -13,7 +13,7 @@ internal sealed class ResourceWatch(TextWriter output) : IRunWatch
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_betweenCensuses = TimeSpan.FromMinutes(5);
 
-    /// <summary>The time limit for the last short-lived keys, such as cached lists and rate limits, to expire.</summary>
+    /// <summary>The time limit for the last short-lived keys, such as leases and rate limits, to expire.</summary>
     private static readonly TimeSpan s_passingBound = TimeSpan.FromSeconds(90);
 
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(2);

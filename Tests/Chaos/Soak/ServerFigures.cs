@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Contracts;
+using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Soak;
@@ -52,7 +53,7 @@ internal readonly record struct ServerFigures(double Connections, double Kept, d
         CancellationToken cancellationToken)
     {
         var all = new List<(long Consumers, long Backlog)>();
-        foreach (var stream in new[] { Topics.OrderPlaced.Key, Topics.Email.Key })
+        foreach (var stream in new ShopStreams(new ShopPartitions(1)).All)
         {
             foreach (var group in ((object?[])(await connection.ExecuteAsync(cancellationToken, "XINFO", "GROUPS", stream))!).Cast<object?[]>())
             {

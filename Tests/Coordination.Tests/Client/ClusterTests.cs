@@ -22,7 +22,7 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
         await StatusAsync(app, HealthStatus.Degraded, "no replica");
         redis.Cluster[primary].Kill();
         await StatusAsync(app, HealthStatus.Degraded, "no response");
-        Assert.Equal(3, (await app.Services.GetRequiredService<DeploymentInspector>().DescribeShardsAsync()).Count);
+        Assert.Equal(3, (await app.Services.GetRequiredService<IDeploymentInspector>().DescribeShardsAsync()).Count);
     }
 
     [Fact]

@@ -1,73 +1,62 @@
-using AspireRedis.Client;
+using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination.Tests.Client;
 
 public sealed class ConfigurationTests
 {
     [Fact]
-    public void A_group_has_its_own_settings_over_those_of_all_and_keeps_its_name()
+    public void A_group_has_its_own_settings_over_those_of_all()
     {
-        var options = new ConsumerGroupOptions { Group = "mailers", BatchSize = 7 };
+        var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
+            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1"));
 
-        options.BindConsumer(Provider(
-            ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"), ("Consumer:Group", "other"),
-            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1")));
-
-        Assert.Equal("mailers", options.Group);
-        Assert.Equal(3, options.MaxConcurrency);
-        Assert.Equal(5, options.MaxDeliveries);
-        Assert.Equal(7, options.BatchSize);
-        Assert.Equal("pod-1", options.Consumer);
+        Assert.Equal((3, 5, 7, "pod-1"), (options.MaxConcurrency, options.MaxDeliveries, options.BatchSize, options.Consumer));
     }
 
     [Fact]
     public void Without_settings_the_options_stay_as_they_are()
     {
-        var options = new ConsumerGroupOptions { Group = "mailers", MaxDeliveries = 30, Consumer = "me" };
+        var options = Read<ConsumerGroupOptions>("mailers");
 
-        options.BindConsumer(Provider());
-
-        Assert.Equal(30, options.MaxDeliveries);
-        Assert.Equal("me", options.Consumer);
+        Assert.Equal((30, "me"), (options.MaxDeliveries, options.Consumer));
     }
 
     [Fact]
-    public void A_group_without_a_name_is_refused()
-    {
-        var e = Assert.Throws<ArgumentException>(() => new ConsumerGroupOptions().BindConsumer(Provider()));
-
-        Assert.Contains("Group", e.Message, StringComparison.Ordinal);
-    }
+    public void A_group_without_a_name_is_refused() => Assert.Throws<ArgumentException>(
+        "group", () => new ServiceCollection().AddRedisCoordinationCore().AddHandler<Numbered, Mailer>(" "));
 
     [Fact]
     public void A_value_that_cannot_be_converted_is_named()
     {
-        var options = new ConsumerGroupOptions { Group = "mailers" };
-
-        var e = Assert.Throws<InvalidOperationException>(() => options.BindConsumer(Provider(("Consumer:mailers:MinIdle", "soon"))));
+        var e = Assert.Throws<InvalidOperationException>(() => Read<ConsumerGroupOptions>("mailers", ("Consumer:mailers:MinIdle", "soon")));
 
         Assert.Contains("Consumer:mailers:MinIdle", e.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Retention_is_unlimited_unless_it_is_configured()
+    public void Retention_is_a_week_unless_it_is_configured()
     {
-        var unlimited = new StreamRetentionOptions();
-        unlimited.BindRetention(Provider());
-        var week = new StreamRetentionOptions();
-        week.BindRetention(Provider(("Streams:RetentionPeriod", "7.00:00:00"), ("Streams:DeadLetterRetentionPeriod", "30.00:00:00")));
-
-        Assert.Null(unlimited.RetentionPeriod);
-        Assert.Null(unlimited.DeadLetterRetentionPeriod);
-        Assert.Equal(TimeSpan.FromDays(7), week.RetentionPeriod);
-        Assert.Equal(TimeSpan.FromDays(30), week.DeadLetterRetentionPeriod);
+        Assert.Equal(TimeSpan.FromDays(7), Read<RedisCoordinationOptions>("redis").StreamRetentionPeriod);
+        Assert.Equal(TimeSpan.FromDays(30),
+            Read<RedisCoordinationOptions>("redis", ("Redis:StreamRetentionPeriod", "30.00:00:00")).StreamRetentionPeriod);
     }
 
-    private static ServiceProvider Provider(params IEnumerable<(string Key, string? Value)> configuration)
-        => new ServiceCollection()
-            .AddSingleton<IConfiguration>(new ConfigurationBuilder()
-                .AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value))).Build())
-            .BuildServiceProvider();
+    private static T Read<T>(string name, params IEnumerable<(string Key, string? Value)> configuration)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
+        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>(
+            "mailers", group => (group.BatchSize, group.MaxDeliveries, group.Consumer) = (7, 30, "me"));
+        using var host = builder.Build();
+        return host.Services.GetRequiredService<IOptionsMonitor<T>>().Get(name);
+    }
+
+    private sealed class Mailer : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
 }

@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
@@ -15,9 +17,10 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData("silence", "Consumer:Health:MaxSilence", "00:00:00.001", "No consumer of group g of silence has read entries")]
     public async Task A_group_that_is_behind_its_limit_degrades_the_service(string stream, string limit, string value, string complaint)
     {
-        await using var app = await StartAsync(stream, (limit, value));
-        var database = app.Services.GetRequiredService<RedisDeployment>().Database;
-        await FillAsync(database, stream);
+        await using var app = Build(stream, (limit, value));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, $"{stream}:{{default}}");
 
         await Eventually.HoldsAsync(async () =>
         {
@@ -25,19 +28,20 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
             Assert.Equal(HealthStatus.Degraded, entry.Status);
             Assert.Contains(complaint, entry.Description, StringComparison.Ordinal);
         }, "the health check reports Degraded");
-        Assert.StartsWith("lag 5, pending 3, oldest pending", (string)(await CheckAsync(app)).Data["g"], StringComparison.Ordinal);
+        Assert.StartsWith("lag 5, pending 3, oldest pending", (string)(await CheckAsync(app)).Data.Values.Single(), StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task A_dead_letter_degrades_the_service_unless_the_limit_is_higher()
     {
-        await using var strict = await StartAsync("dead");
-        await using var tolerant = await StartAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
-        var database = strict.Services.GetRequiredService<RedisDeployment>().Database;
-        await FillAsync(database, "dead");
+        await using var strict = Build("dead");
+        await using var tolerant = Build("dead", ("Consumer:Health:MaxDeadLetters", "1"));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, "dead:{default}");
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(strict)).Status);
 
-        await database.StreamAddAsync("dead:dead", "a", "b");
+        await database.StreamAddAsync("dead:{default}:dead", "a", "b");
 
         Assert.Contains("has 1 dead letters", (await CheckAsync(strict)).Description, StringComparison.Ordinal);
         Assert.Equal(HealthStatus.Degraded, (await CheckAsync(strict)).Status);
@@ -47,54 +51,52 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [Fact]
     public async Task Of_a_topic_with_partitions_the_sum_counts()
     {
-        await using var app = await StartAsync(
-            new ConsumerGroupRegistration("parts", "g") { Streams = ["parts:{p:0}", "parts:{p:1}"] }, ("Consumer:Health:MaxLag", "9"));
-        var database = app.Services.GetRequiredService<RedisDeployment>().Database;
-        await FillAsync(database, "parts:{p:0}");
+        var topic = Numbered.Topic("parts", 2);
+        await using var app = Build(topic, ("Consumer:Health:MaxLag", "9"));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        await FillAsync(database, topic.Keys.First());
         Assert.Equal(HealthStatus.Healthy, (await CheckAsync(app)).Status);
-        await FillAsync(database, "parts:{p:1}");
+        await FillAsync(database, topic.Keys.Last());
 
         var entry = await CheckAsync(app);
 
         Assert.Equal(HealthStatus.Degraded, entry.Status);
         Assert.Contains("Group g of parts is 10 entries behind.", entry.Description, StringComparison.Ordinal);
-        Assert.StartsWith("lag 10, pending 6, oldest pending", (string)entry.Data["g"], StringComparison.Ordinal);
+        Assert.StartsWith("lag 10, pending 6, oldest pending", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task Within_the_default_limits_it_is_healthy_and_an_unknown_lag_is_called_so()
     {
-        await using var app = await StartAsync("sound");
-        var database = app.Services.GetRequiredService<RedisDeployment>().Database;
-        Assert.Equal("the group does not exist yet", (await CheckAsync(app)).Data["g"]);
-        await FillAsync(database, "sound");
+        await using var app = Build("sound");
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var database = client.Database;
+        Assert.Equal("the group does not exist yet", (await CheckAsync(app)).Data.Values.Single());
+        await FillAsync(database, "sound:{default}");
         // Needs many entries, because a small lag would be counted exactly.
-        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => database.StreamAddAsync("sound", "number", i)));
-        await database.StreamDeleteAsync("sound", [(await database.StreamRangeAsync("sound"))[5].Id]);
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => database.StreamAddAsync("sound:{default}", "number", i)));
+        await database.StreamDeleteAsync("sound:{default}", [(await database.StreamRangeAsync("sound:{default}"))[5].Id]);
 
         var entry = await CheckAsync(app);
 
         Assert.Equal(HealthStatus.Healthy, entry.Status);
-        Assert.StartsWith("lag unknown", (string)entry.Data["g"], StringComparison.Ordinal);
+        Assert.StartsWith("lag unknown", (string)entry.Data.Values.Single(), StringComparison.Ordinal);
     }
 
-    private Task<WebApplication> StartAsync(string stream, params (string Key, string Value)[] settings)
-        => StartAsync(new ConsumerGroupRegistration(stream, "g"), settings);
+    /// <summary>Builds a service with the group g, but does not start it, so that the events stay unhandled.</summary>
+    private WebApplication Build(string stream, params (string Key, string Value)[] settings) => Build(Numbered.Topic(stream), settings);
 
-    private async Task<WebApplication> StartAsync(ConsumerGroupRegistration registration, params (string Key, string Value)[] settings)
+    private WebApplication Build(TestTopic<Numbered> topic, params (string Key, string Value)[] settings)
     {
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-        builder.Configuration["urls"] = "http://127.0.0.1:0";
         foreach (var (key, value) in settings)
         {
             builder.Configuration[key] = value;
         }
-        builder.AddRedisCoordination();
-        builder.Services.AddSingleton(registration);
-        var app = builder.Build();
-        await app.StartAsync();
-        return app;
+        builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
+        return builder.Build();
     }
 
     /// <summary>Appends eight entries and leaves three of them pending.</summary>
@@ -110,4 +112,9 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
 
     private static async Task<HealthReportEntry> CheckAsync(WebApplication app)
         => (await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries["consumers"];
+
+    private sealed class Idle : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
 }

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using AspireRedis.Client;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
@@ -12,26 +11,22 @@ using Microsoft.Extensions.Hosting;
 namespace AspireRedis.Coordination.Tests.Client;
 
 /// <summary>Tests a service whose consumer group fails. The service maps the endpoints under a prefix and adds its own filter.</summary>
-public sealed partial class DeadLetterEndpointTests(RedisFixture redis) : IClassFixture<RedisFixture>
+public sealed class DeadLetterEndpointTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
     public async Task The_service_lists_its_dead_letters_and_decides_who_may_see_them()
     {
-        var topic = new StreamTopic<Event>("failing", "event", schemaVersion: 1, Contract.Default.Event);
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.AddRedisCoordination();
-        builder.Services.AddConsumerGroup<Event, Failing>(topic, "g", (options, _) =>
-        {
-            options.MaxDeliveries = 1;
-        });
+        builder.AddRedisCoordination().ConfigureEvent<Event>(e => e.Stream = "failing")
+            .AddHandler<Event, Failing>("g", group => group.MaxDeliveries = 1);
         await using var app = builder.Build();
         app.MapGroup("/operators").MapDeadLetters().AddEndpointFilter(async (context, next)
             => context.HttpContext.Request.Headers.ContainsKey("X-Operator") ? await next(context) : Results.StatusCode(403));
         await app.StartAsync();
         using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()) };
-        var entryId = await app.Services.GetRequiredService<StreamProducer>().AppendAsync(topic, new Event(7));
+        await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Event(7));
 
         Assert.Equal(HttpStatusCode.Forbidden, (await http.GetAsync("/operators/dead-letters/failing")).StatusCode);
         http.DefaultRequestHeaders.Add("X-Operator", "yes");
@@ -39,7 +34,7 @@ public sealed partial class DeadLetterEndpointTests(RedisFixture redis) : IClass
         {
             var page = await http.GetFromJsonAsync<JsonElement>("/operators/dead-letters/failing");
             var letter = Assert.Single(page.GetProperty("items").EnumerateArray());
-            Assert.Equal(entryId, letter.GetProperty("entryId").GetString());
+            Assert.Equal("7", letter.GetProperty("fields").GetProperty("number").GetString());
         }, "the dead letter is listed");
         var unknown = await http.GetAsync("/operators/dead-letters/other");
         Assert.Equal(HttpStatusCode.NotFound, unknown.StatusCode);
@@ -64,17 +59,16 @@ public sealed partial class DeadLetterEndpointTests(RedisFixture redis) : IClass
     [InlineData("/Stühle: 100% + {1} & more?#")]
     public async Task Stream_may_have_any_name(string stream)
     {
-        var topic = new StreamTopic<Event>(stream, "event", schemaVersion: 1, Contract.Default.Event);
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.AddRedisCoordination();
-        builder.Services.AddConsumerGroup<Event, Failing>(topic, "a/b &", (options, _) => options.MaxDeliveries = 1);
+        builder.AddRedisCoordination().ConfigureEvent<Event>(e => e.Stream = stream)
+            .AddHandler<Event, Failing>("a/b &", group => group.MaxDeliveries = 1);
         await using var app = builder.Build();
         app.MapDeadLetters();
         await app.StartAsync();
         using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()) };
-        await app.Services.GetRequiredService<StreamProducer>().AppendAsync(topic, new Event(7));
+        await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Event(7));
 
         var path = $"/dead-letters/{Uri.EscapeDataString(stream)}";
         var id = "";
@@ -92,12 +86,9 @@ public sealed partial class DeadLetterEndpointTests(RedisFixture redis) : IClass
 
     internal sealed record Event(int Number);
 
-    [JsonSerializable(typeof(Event))]
-    internal sealed partial class Contract : JsonSerializerContext;
-
-    private sealed class Failing : IStreamHandler<Event>
+    private sealed class Failing : IEventHandler<Event>
     {
-        public Task<HandlerResult> HandleAsync(StreamMessage<Event> message, CancellationToken cancellationToken)
+        public Task HandleAsync(Event message, EventContext context, CancellationToken cancellationToken)
             => throw new InvalidOperationException("This handler always fails.");
     }
 }

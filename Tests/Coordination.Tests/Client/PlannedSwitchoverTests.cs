@@ -24,14 +24,14 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
         var builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings());
         builder.Configuration.AddInMemoryCollection([new("ConnectionStrings:redis", redis.ConnectionString)]);
         builder.Logging.AddProvider(log);
-        builder.AddRedisCoordination();
-        var topic = Numbered.Topic("switchover");
-        builder.Services.AddConsumerGroup<Numbered, Listener>(topic, "listeners");
+        builder.Services.AddSingleton<Listener>();
+        builder.Configuration["Redis:DurableWriter:AcknowledgeTimeout"] = "00:00:30";
+        builder.AddRedisCoordination().AddHandler<Numbered, Listener>("listeners");
         using var host = builder.Build();
         await host.StartAsync();
-        var (producer, listener) = (host.Services.GetRequiredService<StreamProducer>(), host.Services.GetRequiredService<Listener>());
+        var (events, listener) = (host.Services.GetRequiredService<IEventPublisher>(), host.Services.GetRequiredService<Listener>());
         // Retries, because the host may start before it is connected.
-        await Eventually.HoldsAsync(() => producer.AppendAsync(topic, new Numbered(1)), "Redis is available");
+        await Eventually.HoldsAsync(() => events.PublishAsync(new Numbered(1)), "Redis is available");
         await Eventually.TrueAsync(() => listener.Heard.Contains(1), "the event is handled");
         var before = await redis.Redis.CurrentPrimaryAsync();
         // Ignores earlier log lines, because on a busy machine, the first connection attempt may time out and log a warning.
@@ -39,7 +39,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
         await new PlannedSwitchover(ConfigurationOptions.Parse(redis.ConnectionString), NullLogger<PlannedSwitchover>.Instance)
             .RunAsync();
 
-        await producer.AppendAsync(topic, new Numbered(2));
+        await events.PublishAsync(new Numbered(2));
         await Eventually.TrueAsync(() => listener.Heard.Contains(2), "the event on the new primary is handled", s_bound);
         // Expects two log lines: one for the interactive connection, and one for the subscription connection.
         await Eventually.TrueAsync(() => log.Lines.Skip(started).Count(l => l.Text.Contains("is restored", StringComparison.Ordinal)) >= 2,
@@ -55,14 +55,14 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
         Assert.True(!loud.Any(), string.Join('\n', loud));
     }
 
-    internal sealed class Listener : IStreamHandler<Numbered>
+    internal sealed class Listener : IEventHandler<Numbered>
     {
         public ConcurrentBag<int> Heard { get; } = [];
 
-        public Task<HandlerResult> HandleAsync(StreamMessage<Numbered> message, CancellationToken cancellationToken)
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
         {
-            Heard.Add(message.Value.Number);
-            return Task.FromResult(HandlerResult.Handled);
+            Heard.Add(message.Number);
+            return Task.CompletedTask;
         }
     }
 }

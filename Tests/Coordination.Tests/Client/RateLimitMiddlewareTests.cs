@@ -96,7 +96,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
         Assert.Contains(named, e.Message, StringComparison.Ordinal);
     }
 
-    private async Task<WebApplication> StartAsync(Action<RateLimiterOptions, RedisRateLimiters> configure)
+    private async Task<WebApplication> StartAsync(Action<RateLimiterOptions, IRateLimiters> configure)
     {
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -16,8 +16,7 @@ public sealed class RecurringJobEndpointTests(RedisFixture redis) : IClassFixtur
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["urls"] = "http://127.0.0.1:0";
-        builder.AddRedisCoordination();
-        builder.Services.AddRecurringJob<Job>("reports/leap-day", "0 0 29 2 *");
+        builder.AddRedisCoordination().AddRecurringJob<Job>("reports/leap-day", "0 0 29 2 *");
         await using var app = builder.Build();
         app.MapRecurringJobs();
         await app.StartAsync();

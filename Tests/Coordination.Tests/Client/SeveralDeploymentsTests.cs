@@ -14,14 +14,13 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     public async Task Second_deployment_has_keyed_services_consumers_and_health_checks_of_its_own()
     {
         await using var own = await OwnServers.StartAsync();
-        var topic = Numbered.Topic("several");
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Configuration["ConnectionStrings:my_reports"] = own.ConnectionString;
         builder.AddRedisCoordination();
         builder.AddRedisCoordination("my-reports");
-        builder.AddRedisCoordination("my-reports");
-        builder.Services.AddConsumerGroup<Numbered, Recorder>(topic, "g", connectionName: "my-reports");
+        builder.AddRedisCoordination("my-reports").AddHandler<Numbered, Recorder>("g").AddRecurringJob<Recorder>("several", "* * * * * *")
+            .Services.AddSingleton<Recorder>();
         using var host = builder.Build();
         await host.StartAsync();
         var services = host.Services;
@@ -33,8 +32,12 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
             Assert.True(await second.Database.KeyExistsAsync("several:lease:{default}"));
             Assert.False(await first.Database.KeyExistsAsync("several:lease:{default}"));
         }
-        await services.GetRequiredKeyedService<StreamProducer>("my-reports").AppendAsync(topic, new Numbered(7));
+        await services.GetRequiredKeyedService<IEventPublisher>("my-reports").PublishAsync(new Numbered(7));
         await Eventually.TrueAsync(() => services.GetRequiredService<Recorder>().Numbers.Contains(7), "the event is consumed");
+        var jobs = services.GetRequiredKeyedService<IRecurringJobs>("my-reports");
+        await Eventually.TrueAsync(async () => await jobs.ListAsync() is [{ LastRun: not null }], "the job runs");
+        Assert.Empty(await services.GetRequiredService<IRecurringJobs>().ListAsync());
+        Assert.False(await first.Database.KeyExistsAsync("job:several:{default}"));
 
         var health = services.GetRequiredService<HealthCheckService>();
         Assert.Equal(["consumers", "consumers:my-reports", "redis", "redis-server", "redis-server:my-reports", "redis:my-reports"],
@@ -68,25 +71,16 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
         await host.StopAsync();
     }
 
-    [Fact]
-    public void Consumer_group_on_an_unknown_deployment_is_refused()
-    {
-        var services = new ServiceCollection().AddRedisCoordinationCore().Services;
-
-        var e = Assert.Throws<InvalidOperationException>(
-            () => services.AddConsumerGroup<Numbered, Recorder>(Numbered.Topic("several"), "g", connectionName: "reports"));
-
-        Assert.Contains("AddRedisCoordination(\"reports\")", e.Message, StringComparison.Ordinal);
-    }
-
-    private sealed class Recorder : IStreamHandler<Numbered>
+    private sealed class Recorder : IEventHandler<Numbered>, IRecurringJob
     {
         public ConcurrentQueue<int> Numbers { get; } = new();
 
-        public Task<HandlerResult> HandleAsync(StreamMessage<Numbered> message, CancellationToken cancellationToken)
+        public Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
         {
-            Numbers.Enqueue(message.Value.Number);
-            return Task.FromResult(HandlerResult.Handled);
+            Numbers.Enqueue(message.Number);
+            return Task.CompletedTask;
         }
     }
 }

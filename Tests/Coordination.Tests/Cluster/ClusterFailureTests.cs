@@ -40,7 +40,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         await writer.EvaluateAsync(s_count, [$"behind:{tags[0]}"], [], Durability.Replica, default);
         var topic = Numbered.Topic($"killed:{tags[0]}");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(2) });
-        await client.Producer.AppendAsync(topic, new Numbered(1));
+        await client.PublishAsync(topic, new Numbered(1));
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
         await using var durable = new CountingLoad(client, $"durable:{tags[0]}", writer);
         await using var plain = new CountingLoad(client, $"plain:{tags[0]}");
@@ -70,7 +70,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
             Assert.Null(await load.CheckAsync(client));
             Assert.Empty(load.Failures);
         }
-        await client.Producer.AppendAsync(topic, new Numbered(2));
+        await client.PublishAsync(topic, new Numbered(2));
         await Eventually.TrueAsync(() => group.Received.Numbers().Contains(2), "the consumers handle new events", s_bound);
         held.ThrowIfLost();
         Assert.Null(await client.Leases.TryAcquireAsync(held.Resource));

@@ -24,15 +24,14 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = one.CreateWriter();
-        await using var otherWriter = other.CreateWriter();
         var topic = Numbered.Topic($"moving-{slots}", 64);
         var moving = MovingSlots(topic, from, slots);
-        Assert.Contains(topic.AllPartitions, p => moving.Contains(KeySlot.Of(p.Key)));
+        Assert.Contains(topic.Keys, key => moving.Contains(KeySlot.Of(key)));
         var tags = Tags.In(redis.Cluster.Topology.SlotsOf(from)).Where(t => moving.Contains(KeySlot.Of(t))).Take(3).ToList();
         await using var durable = new CountingLoad(one, $"durable:{tags[0]}", writer);
         await using var plain = new CountingLoad(one, $"plain:{tags[1]}");
-        await using var group = ClusterStreamTests.Run(one, topic, writer);
-        await using var second = ClusterStreamTests.Run(other, topic, otherWriter);
+        await using var group = ClusterStreamTests.Run(one, topic);
+        await using var second = ClusterStreamTests.Run(other, topic);
         // A stream without partitions. The consumer waits in a blocking XREADGROUP, which the server aborts when the stream moves.
         var whole = Numbered.Topic($"whole:{tags[1]}");
         await using var reader = new RunningGroup<Numbered>(one, whole, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(10) });
@@ -42,8 +41,8 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
         {
             for (; !enough.IsCancellationRequested; appended++)
             {
-                await one.Producer.AppendAsync(topic, new Numbered(appended));
-                await one.Producer.AppendAsync(whole, new Numbered(appended));
+                await one.PublishAsync(topic, new Numbered(appended));
+                await one.PublishAsync(whole, new Numbered(appended));
                 await Task.Delay(5, CancellationToken.None);
             }
         });
@@ -69,7 +68,7 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
         await Eventually.TrueAsync(() => durable.Succeeded > counts.Item1 + 50 && plain.Succeeded > counts.Item2 + 50, "new writes are accepted");
         await enough.CancelAsync();
         await appending;
-        await Eventually.HoldsAsync(() => ClusterStreamTests.EffectsAsync(one, topic, appended),
+        await Eventually.HoldsAsync(() => one.AssertProgressAsync(topic, appended),
             "each event took effect exactly once, in order for each key", TimeSpan.FromSeconds(60));
         await Eventually.TrueAsync(() => reader.Received.Numbers().Distinct().Count() == appended, "all events in the topic without partitions are delivered",
             TimeSpan.FromSeconds(60));
@@ -85,10 +84,10 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
     }
 
     /// <summary>Returns consecutive slots that belong to a primary. At least one of them contains a partition with events.</summary>
-    private List<int> MovingSlots(StreamTopic<Numbered> topic, RedisNode from, int count)
+    private List<int> MovingSlots(TestTopic<Numbered> topic, RedisNode from, int count)
     {
         var slots = redis.Cluster.Topology.SlotsOf(from);
-        var used = Enumerable.Range(0, 10).Select(d => KeySlot.Of(topic.Partition($"{d}").Key))
+        var used = Enumerable.Range(0, 10).Select(d => KeySlot.Of(topic.KeyOf($"{d}")))
             .Where(s => s >= slots.First && s <= slots.Last);
         var first = Math.Min(used.Min(), slots.Last - count + 1);
         return [.. Enumerable.Range(first, count)];

@@ -14,11 +14,10 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var writer = one.CreateWriter();
         var topic = Numbered.Topic("spread", 12);
-        Assert.Equal(3, topic.AllPartitions.Select(p => one.Deployment.PrimaryOf(p.Key)).Distinct().Count());
-        await using var first = Run(one, topic, writer);
-        await using var second = Run(other, topic, writer);
+        Assert.Equal(3, topic.Keys.Select(key => one.Deployment.PrimaryOf(key)).Distinct().Count());
+        await using var first = Run(one, topic);
+        await using var second = Run(other, topic);
 
         var sent = 0;
         // Appends events repeatedly, because the first consumer may handle all of them before the second one owns a partition.
@@ -31,83 +30,44 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
             "both consumers handle events", TimeSpan.FromSeconds(60));
         await AppendAsync(Math.Max(0, 300 - sent));
 
-        await Eventually.HoldsAsync(() => EffectsAsync(one, topic, sent),
+        await Eventually.HoldsAsync(() => one.AssertProgressAsync(topic, sent),
             "each event took effect exactly once, in order for each key", TimeSpan.FromSeconds(90));
 
         async Task AppendAsync(int count)
         {
             for (var i = 0; i < count; i++)
             {
-                await one.Producer.AppendAsync(topic, new Numbered(sent++));
+                await one.PublishAsync(topic, new Numbered(sent++));
             }
         }
-    }
-
-    [Fact]
-    public async Task Events_of_several_slots_cannot_be_appended_together_and_none_is()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("together", 12);
-
-        var refused = await Assert.ThrowsAsync<ArgumentException>(
-            () => client.Producer.AppendAsync(topic, Enumerable.Range(0, 10).Select(n => new Numbered(n))));
-
-        Assert.Contains("different slots", refused.Message, StringComparison.Ordinal);
-        foreach (var partition in topic.AllPartitions)
-        {
-            Assert.False(await client.Deployment.RunAsync(partition.Key, d => d.KeyExistsAsync(partition.Key), repeatable: true));
-        }
-        Assert.Equal(2, (await client.Producer.AppendAsync(topic, [new Numbered(1), new Numbered(11)])).Count);
     }
 
     [Fact]
     public async Task What_cannot_be_handled_becomes_a_dead_letter_can_be_requeued_and_handled_entries_are_trimmed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         var isBroken = true;
         foreach (var tag in Tags.OfAll(redis.Cluster))
         {
             var topic = Numbered.Topic($"letters:{tag}");
             isBroken = true;
             await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" }, (_, _) => isBroken
-                ? throw new PermanentFailureException("broken") : Task.FromResult(HandlerResult.Handled));
-            await client.Producer.AppendAsync(topic, new Numbered(1));
+                ? throw new PermanentFailureException("broken") : Task.CompletedTask);
+            await client.PublishAsync(topic, new Numbered(1));
             await Eventually.TrueAsync(async () => (await letters.ListAsync(topic.Key)).Items.Count == 1, "the event is a dead letter");
             isBroken = false;
-            Assert.Equal(new(1, null), await letters.RequeueAsync(topic.Key, new DeadLetterFilter()));
+            Assert.Equal(new(1, null), await letters.RequeueAllAsync(topic.Name));
             await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is delivered again");
             await Eventually.TrueAsync(async () => await client.Deployment.DatabaseOf(topic.Key).PendingAsync(topic.Key, "g") == 0,
                 "the event is handled");
             for (var number = 0; number < 150; number++)
             {
-                await client.Producer.AppendAsync(topic, new Numbered(number));
+                await client.PublishAsync(topic, new Numbered(number));
             }
             await Eventually.TrueAsync(() => group.Received.Count == 152, "all events are handled");
             await Eventually.TrueAsync(async () => await new StreamTrimmer(client.Deployment).TrimAsync(topic.Key, TimeSpan.Zero) > 0
                 || await client.Deployment.DatabaseOf(topic.Key).StreamLengthAsync(topic.Key) <= 100, "handled entries are trimmed");
-        }
-    }
-
-    [Fact]
-    public async Task A_tail_reads_what_is_there_and_what_comes_at_every_shard()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        using var bound = new CancellationTokenSource(TimeSpan.FromSeconds(30));
-        foreach (var tag in Tags.OfAll(redis.Cluster))
-        {
-            var topic = Numbered.Topic($"tail:{tag}");
-            await client.Producer.AppendAsync(topic, new Numbered(1));
-            var read = 0;
-            await foreach (var batch in new StreamTail(client.Deployment, topic.Key).ReadAsync(bound.Token))
-            {
-                read += batch.Entries.Count;
-                if (read >= 3)
-                {
-                    break;
-                }
-                await client.Producer.AppendAsync(topic, new Numbered(2));
-            }
         }
     }
 
@@ -128,18 +88,7 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
         }
     }
 
-    internal static RunningGroup<Numbered> Run(TestClient client, StreamTopic<Numbered> topic, DurableWriter writer)
+    internal static RunningGroup<Numbered> Run(TestClient client, TestTopic<Numbered> topic)
         => new(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3) },
-            new RecordingHandler(new Inbox(writer, Microsoft.Extensions.Options.Options.Create(new InboxOptions()))).HandleAsync);
-
-    /// <summary>Checks that each event took effect exactly once, and in order for each key.</summary>
-    internal static async Task EffectsAsync(TestClient client, StreamTopic<Numbered> topic, int count)
-    {
-        for (var digit = 0; digit < 10; digit++)
-        {
-            var list = RecordingHandler.ListOf(topic, digit);
-            var effects = await client.Deployment.RunAsync(list, d => d.ListRangeAsync(list), repeatable: true);
-            Assert.Equal(Enumerable.Range(0, count).Where(n => n % 10 == digit), effects.Select(v => (int)v));
-        }
-    }
+            (message, token) => Progress.AdvanceAsync(client.StoreOf(topic), message.Value, token));
 }

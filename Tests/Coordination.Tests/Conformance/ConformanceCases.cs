@@ -109,7 +109,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
         await HandledAsync(consumer, 20, 20, "events on the new primary are handled");
     }
 
-    private Subscription Subscribe([CallerMemberName] string name = "") => new(connectionString, $"{name}:{_run}", "first");
+    private Subscription Subscribe([CallerMemberName] string name = "") => new(connectionString, $"{{{name}:{_run}}}", "first");
 
     private static Task<ConnectionMultiplexer> ConnectAsync(string to) => ConnectionMultiplexer.ConnectAsync(to, options =>
     {

@@ -26,29 +26,6 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
         return Task.CompletedTask;
     }
 
-    [Fact]
-    public async Task Batched_writes_share_commands_and_an_invalid_one_fails_alone()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var writer = client.CreateWriter(s_patient);
-        var script = RedisScript.Load<DurableWriterCases>("store-batch", repeatable: true);
-        var keys = Enumerable.Range(0, 300).Select(n => (RedisKey)$"{{batched-{n % 3}}}:{n}").ToArray();
-        await client.Database.StringSetAsync(keys[7], "not a hash");
-
-        var failures = await Task.WhenAll(keys.Select((key, n) => Record.ExceptionAsync(
-            () => writer.WriteBatchedAsync(script, [key], [n == 8 ? RedisValue.Null : n], Durability.Replica, CancellationToken.None))));
-
-        Assert.IsType<RedisServerException>(failures[7]);
-        Assert.IsType<ArgumentException>(failures[8]);
-        Assert.Equal(2, failures.Count(failure => failure is not null));
-        var valid = Enumerable.Range(0, keys.Length).Where(n => n is not (7 or 8)).ToArray();
-        var stored = await Task.WhenAll(valid.Select(n => client.Database.HashGetAsync(keys[n], ["value", "batch"])));
-        Assert.Equal(valid, stored.Select(fields => (int)fields[0]));
-        Assert.InRange(stored.Max(fields => (int)fields[1]), 2, 64);
-        await Assert.ThrowsAsync<ArgumentException>("script", () => writer.WriteBatchedAsync(
-            RedisScript.Load<DurableWriterCases>("store-batch"), [keys[0]], [0], Durability.Replica, CancellationToken.None));
-    }
-
     [Theory]
     [InlineData(Durability.Memory)]
     [InlineData(Durability.Replica)]

@@ -59,8 +59,7 @@ public sealed class FsyncTests
     {
         var builder = Microsoft.Extensions.Hosting.Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = connectionString;
-        builder.Services.AddRedisCoordinationCore();
-        builder.Services.RequireDurability(_ => durability);
+        builder.Services.AddRedisCoordinationCore().Configure(options => options.Durability = durability);
         return builder.Build();
     }
 }

@@ -28,7 +28,7 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
         Assert.Equal((await redis.Redis.CurrentPrimaryAsync()).Address.ToString(),
             EndPointCollection.ToString(deployment.Primaries[0].EndPoint));
 
-        var inspector = host.Services.GetRequiredService<DeploymentInspector>();
+        var inspector = host.Services.GetRequiredService<IDeploymentInspector>();
         var status = await inspector.DescribeAsync();
         Assert.Equal((EndPointCollection.ToString(deployment.Primaries[0].EndPoint), 3, null),
             (status.Primary, status.Sentinels, status.LastFailover));

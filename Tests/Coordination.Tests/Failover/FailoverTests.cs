@@ -15,11 +15,11 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(5) });
-        var topic = Numbered.Topic("failover");
+        var topic = Numbered.Topic("{failover}");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(2) });
         var before = await client.Leases.AcquireAsync("failover:lease", new LeaseOptions { Ttl = TimeSpan.FromSeconds(60) });
         var held = await client.Leases.AcquireAsync("failover:held", new LeaseOptions { Ttl = TimeSpan.FromSeconds(60) });
-        await client.AppendNumbersAsync("failover", 0, 100);
+        await client.AppendNumbersAsync("{failover}", 0, 100);
         await Eventually.TrueAsync(() => group.Received.Count >= 100, "the events from before the failover are handled");
         // Waits for both replicas, because either may be promoted. Their acknowledgements also cover all earlier writes.
         await using (var both = client.CreateWriter(new() { Replicas = 2, AcknowledgeTimeout = s_bound }))
@@ -30,7 +30,7 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
         Assert.Equal(1, (int)await client.Database.StringGetAsync("failover:acknowledged"));
         await before.DisposeAsync();
 
-        var channel = new TestChannel(client.Deployment, "failover");
+        var channel = new TestChannel(client.Deployment, "news");
         var listener = new Listener();
         await using var subscription = await channel.SubscribeAsync(listener);
 
@@ -47,9 +47,9 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
         Assert.Equal(promoted.Port, Assert.IsType<System.Net.IPEndPoint>(client.Shard.EndPoint).Port);
         Assert.Equal(1, (int)await client.Database.StringGetAsync("failover:acknowledged"));
 
-        await client.AppendNumbersAsync("failover", 100, 100);
+        await client.AppendNumbersAsync("{failover}", 100, 100);
         await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 200, "the consumers handle new events", s_bound);
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("failover", "g") == 0, "no event is pending", s_bound);
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{failover}", "g") == 0, "no event is pending", s_bound);
 
         await using (var after = await client.Leases.AcquireAsync("failover:lease", new LeaseOptions { WaitTimeout = s_bound }))
         {

@@ -11,20 +11,20 @@ internal sealed class Instance(TestClient client, IHost host) : IAsyncDisposable
 
     public TestClient Client => client;
 
-    public RecurringJobs Jobs => host.Services.GetRequiredService<RecurringJobs>();
+    public IRecurringJobs Jobs => host.Services.GetRequiredService<IRecurringJobs>();
 
     /// <param name="connectionString">The connection string of the server.</param>
     /// <param name="add">Adds the services to the host.</param>
     /// <param name="clock">The clock, or null for the system clock.</param>
     /// <param name="leaseClock">The clock for leases, or null for the system clock.</param>
     public static async Task<Instance> StartAsync(
-        string connectionString, Action<IServiceCollection> add, TimeProvider? clock = null, TimeProvider? leaseClock = null)
+        string connectionString, Action<RedisCoordinationBuilder> add, TimeProvider? clock = null, TimeProvider? leaseClock = null)
     {
         var client = await TestClient.ConnectAsync(connectionString, leaseClock);
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(client.Deployment).AddSingleton<ILeaseProvider>(client.Leases)
-            .AddSingleton(clock ?? TimeProvider.System).AddRedisCoordinationCore();
-        add(builder.Services);
+            .AddSingleton(clock ?? TimeProvider.System);
+        add(builder.Services.AddRedisCoordinationCore());
         var host = builder.Build();
         await host.StartAsync();
         return new Instance(client, host);

@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination.Tests.Jobs;
 public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     // Much longer than any test, so that a test cannot pass just because a lease expired.
-    private static readonly LeaseOptions s_hour = new() { Ttl = TimeSpan.FromHours(1) };
+    private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
 
     [Fact]
     public async Task Service_runs_on_one_instance_and_the_next_one_takes_over_within_100_ms()
@@ -50,7 +50,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
         try
         {
             // Only the client's clock advances. On the server, the lease is valid for another hour.
-            clock.Advance(s_hour.Ttl);
+            clock.Advance(s_hour);
             await Eventually.TrueAsync(() => log.Running == 0, "the service is cancelled");
         }
         finally
@@ -86,8 +86,9 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
         var end = new TaskCompletionSource();
         var log = new Log { Run = _ => end.Task };
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
-        var instance = await Instance.StartAsync(redis.ConnectionString, services => services
-            .AddSingleton(log).AddSingleton<ILoggerProvider>(lines).AddLeaderService<Service>("endless", s_hour), clock);
+        var instance = await Instance.StartAsync(redis.ConnectionString, app => app
+            .AddLeaderService<Service>("endless", lease => lease.Ttl = s_hour)
+            .Services.AddSingleton(log).AddSingleton<ILoggerProvider>(lines), clock);
         await Eventually.TrueAsync(() => log.Running == 1, "the service is running");
 
         var stopping = instance.DisposeAsync();
@@ -109,14 +110,15 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     [Fact]
     public void Second_service_with_the_same_name_is_rejected()
     {
-        var services = new ServiceCollection().AddLeaderService<Service>("copied").AddLeaderService<Service>("other");
+        var app = new ServiceCollection().AddRedisCoordinationCore()
+            .AddLeaderService<Service>("copied").AddLeaderService<Service>("other");
 
-        Assert.Throws<ArgumentException>(() => services.AddLeaderService<Service>("copied"));
+        Assert.Throws<ArgumentException>(() => app.AddLeaderService<Service>("copied"));
     }
 
     private Task<Instance> StartAsync(string name, Log log, TimeProvider? clock = null)
-        => Instance.StartAsync(
-            redis.ConnectionString, services => services.AddSingleton(log).AddLeaderService<Service>(name, s_hour), clock, clock);
+        => Instance.StartAsync(redis.ConnectionString,
+            app => app.AddLeaderService<Service>(name, lease => lease.Ttl = s_hour).Services.AddSingleton(log), clock, clock);
 
     /// <summary>Records the runs of the service on all instances.</summary>
     private sealed class Log

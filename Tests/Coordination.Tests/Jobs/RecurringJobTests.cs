@@ -20,7 +20,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Each_occurrence_runs_once_although_instances_stop_and_their_clocks_differ()
     {
         var log = new Log();
-        var options = new RecurringJobOptions { Missed = MissedOccurrences.RunAll };
+        Action<RecurringJobOptions> options = job => job.Missed = MissedOccurrences.RunAll;
         var clocks = new[] { 0, 2, -2 }.Select(seconds => new SkewedClock(TimeSpan.FromSeconds(seconds))).ToList();
         var instances = new Queue<Instance>();
         for (var i = 0; i < 6; i++)
@@ -46,11 +46,8 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Next_instance_repeats_an_interrupted_run_only_if_attempts_are_left(int maxAttempts)
     {
         var log = new Log { Run = (run, stopping) => run == 1 ? Task.Delay(Timeout.Infinite, stopping) : Task.CompletedTask };
-        var options = new RecurringJobOptions
-        {
-            Missed = MissedOccurrences.RunAll, MaxAttempts = maxAttempts, RetryDelay = TimeSpan.Zero,
-            Lease = new LeaseOptions { Ttl = TimeSpan.FromSeconds(1) },
-        };
+        Action<RecurringJobOptions> options = job => (job.Missed, job.MaxAttempts, job.RetryDelay, job.Lease.Ttl)
+            = (MissedOccurrences.RunAll, maxAttempts, TimeSpan.Zero, TimeSpan.FromSeconds(1));
         await using var crashing = await StartAsync($"interrupted-{maxAttempts}", log, options);
         await Eventually.TrueAsync(() => log.Runs.Count == 1, "the job runs");
         await crashing.CrashAsync();
@@ -75,7 +72,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
                 _ => Task.CompletedTask,
             },
         };
-        var options = new RecurringJobOptions { RetryDelay = TimeSpan.Zero, TimeLimit = TimeSpan.FromMilliseconds(50) };
+        Action<RecurringJobOptions> options = job => (job.RetryDelay, job.TimeLimit) = (TimeSpan.Zero, TimeSpan.FromMilliseconds(50));
         using var telemetry = new Telemetry();
         await using var instance = await StartAsync("failing", log, options);
 
@@ -95,13 +92,13 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Job_runs_on_time_although_the_clock_of_an_instance_was_an_hour_ahead()
     {
         var log = new Log();
-        await using (await StartAsync("ahead", log, new(), new SkewedClock(TimeSpan.FromHours(1))))
+        await using (await StartAsync("ahead", log, _ => { }, new SkewedClock(TimeSpan.FromHours(1))))
         {
             await Eventually.TrueAsync(() => !log.Runs.IsEmpty, "the job runs");
         }
         var runs = log.Runs.Count;
 
-        await using var next = await StartAsync("ahead", log, new());
+        await using var next = await StartAsync("ahead", log, _ => { });
 
         await Eventually.TrueAsync(() => log.Runs.Count > runs, "the job runs on the other instance");
         Assert.All(log.Runs, run => Assert.Equal(DateTimeOffset.UtcNow, run.Occurrence, TimeSpan.FromMinutes(5)));
@@ -121,9 +118,9 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
             },
         };
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
-        await using var instance = await Instance.StartAsync(redis.ConnectionString, services => services
-            .AddSingleton(log).AddSingleton<ILoggerProvider>(lines)
-            .AddRecurringJob<Job>("endless", EachSecond, options: new() { TimeLimit = TimeSpan.FromSeconds(1) }), clock);
+        await using var instance = await Instance.StartAsync(redis.ConnectionString, app => app
+            .AddRecurringJob<Job>("endless", EachSecond, job => job.TimeLimit = TimeSpan.FromSeconds(1))
+            .Services.AddSingleton(log).AddSingleton<ILoggerProvider>(lines), clock);
         try
         {
             await Eventually.TrueAsync(() =>
@@ -141,9 +138,10 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [Fact]
     public void Second_job_with_the_same_name_is_rejected()
     {
-        var services = new ServiceCollection().AddRecurringJob<Job>("copied", EachSecond).AddRecurringJob<Job>("other", EachSecond);
+        var app = new ServiceCollection().AddRedisCoordinationCore()
+            .AddRecurringJob<Job>("copied", EachSecond).AddRecurringJob<Job>("other", EachSecond);
 
-        Assert.Throws<ArgumentException>(() => services.AddRecurringJob<Job>("copied", EachSecond));
+        Assert.Throws<ArgumentException>(() => app.AddRecurringJob<Job>("copied", EachSecond));
     }
 
     [Fact]
@@ -152,7 +150,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         var log = new Log { Run = (run, _) => run == 2 ? throw new InvalidOperationException("the second time") : Task.CompletedTask };
         var clock = new FakeTimeProvider(DateTimeOffset.Parse("2026-01-01T08:30Z"));
         await using var instance = await Instance.StartAsync(redis.ConnectionString,
-            services => services.AddSingleton(log).AddRecurringJob<Job>("paused", "0 9 * * *"), clock);
+            app => app.AddRecurringJob<Job>("paused", "0 9 * * *").Services.AddSingleton(log), clock);
         await Eventually.TrueAsync(() => instance.Client.Database.KeyExistsAsync("job:paused:last"), "the job waits");
         Assert.Equal(new RecurringJobStatus("paused", false, DateTimeOffset.Parse("2026-01-01T09:00Z"), null),
             Assert.Single(await instance.Jobs.ListAsync()));
@@ -191,9 +189,9 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         {
             // Uses a new instance each day. If the fake clock skipped a day, it would skip renewals of the lease too.
             var clock = new FakeTimeProvider(DateTimeOffset.Parse(time) - TimeSpan.FromMinutes(15));
-            await using var instance = await Instance.StartAsync(redis.ConnectionString, services => services.AddSingleton(log)
-                .AddRecurringJob<Job>($"daily-{first}", "30 2 * * *", s_berlin,
-                    new RecurringJobOptions { Lease = new LeaseOptions { Ttl = LeaseOptions.MaxTtl } }), clock);
+            await using var instance = await Instance.StartAsync(redis.ConnectionString, app => app
+                .AddRecurringJob<Job>($"daily-{first}", "30 2 * * *", job => (job.TimeZone, job.Lease.Ttl) = (s_berlin, LeaseOptions.MaxTtl))
+                .Services.AddSingleton(log), clock);
             await Eventually.TrueAsync(() => instance.Client.Database.KeyExistsAsync($"job:daily-{first}:last"), "the job waits");
             await Eventually.TrueAsync(() =>
             {
@@ -204,7 +202,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
 
         Assert.Equal([first, second], log.Runs.Select(r => r.Occurrence.ToString("yyyy-MM-ddTHH:mmzzz")));
         // Another instance that takes over later on the same day must not repeat the job.
-        var schedule = new RecurringJobSchedule("j", CronExpression.Parse("30 2 * * *"), s_berlin, new());
+        var schedule = new RecurringJobSchedule("j", CronExpression.Parse("30 2 * * *"), new() { TimeZone = s_berlin });
         Assert.All(Enumerable.Range(0, 20), hours => Assert.Equal(
             DateTimeOffset.Parse(second), schedule.After(DateTimeOffset.Parse(first), DateTimeOffset.Parse(first).AddHours(hours))));
     }
@@ -219,8 +217,9 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         var instances = new Queue<Instance>();
         foreach (var clock in clocks)
         {
-            instances.Enqueue(await Instance.StartAsync(redis.ConnectionString, services => services.AddSingleton(log)
-                .AddRecurringJob<Job>($"often-{start}", "*/20 * * * *", s_berlin, new() { Missed = MissedOccurrences.RunAll }), clock));
+            instances.Enqueue(await Instance.StartAsync(redis.ConnectionString, app => app
+                .AddRecurringJob<Job>($"often-{start}", "*/20 * * * *", job => (job.TimeZone, job.Missed) = (s_berlin, MissedOccurrences.RunAll))
+                .Services.AddSingleton(log), clock));
             await instances.Peek().Client.UntilQueuedAsync($"job:often-{start}", instances.Count - 1);
         }
 
@@ -246,7 +245,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [InlineData(MissedOccurrences.Skip, "2026-01-05T02:00Z")]
     public void Missed_occurrences_run_as_configured(MissedOccurrences missed, string expected)
     {
-        var schedule = new RecurringJobSchedule("j", CronExpression.Parse("0 2 * * *"), TimeZoneInfo.Utc, new() { Missed = missed });
+        var schedule = new RecurringJobSchedule("j", CronExpression.Parse("0 2 * * *"), new() { Missed = missed });
         var (last, now) = (DateTimeOffset.Parse("2026-01-01T02:00Z"), DateTimeOffset.Parse("2026-01-04T08:00Z"));
 
         Assert.Equal(DateTimeOffset.Parse(expected), schedule.After(last, now));
@@ -256,9 +255,9 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.Equal(DateTimeOffset.Parse("2026-01-02T02:00Z"), schedule.After(last, last.AddSeconds(-5)));
     }
 
-    private Task<Instance> StartAsync(string name, Log log, RecurringJobOptions options, TimeProvider? clock = null)
+    private Task<Instance> StartAsync(string name, Log log, Action<RecurringJobOptions> options, TimeProvider? clock = null)
         => Instance.StartAsync(redis.ConnectionString,
-            services => services.AddSingleton(log).AddRecurringJob<Job>(name, EachSecond, options: options), clock);
+            app => app.AddRecurringJob<Job>(name, EachSecond, options).Services.AddSingleton(log), clock);
 
     /// <summary>Records the runs of the job on all instances.</summary>
     private sealed class Log

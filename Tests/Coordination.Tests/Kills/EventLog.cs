@@ -1,6 +1,5 @@
-using System.Globalization;
 using AspireRedis.Puppet.StreamWorkers;
-using Microsoft.Extensions.Options;
+using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Kills;
@@ -8,33 +7,29 @@ namespace AspireRedis.Coordination.Tests.Kills;
 /// <summary>Appends events, and records which appends were acknowledged.</summary>
 internal sealed class EventLog : IAsyncDisposable
 {
-    private static readonly RedisScript s_append = RedisScript.Load<EventLog>("append");
-
-    private readonly RedisDeployment _deployment;
-    private readonly DurableWriter _writer;
-    private readonly Durability _durability;
+    private readonly ServiceProvider _services;
     private readonly List<int> _acknowledged = [];
     private int _next;
 
-    private EventLog(RedisDeployment deployment, string stream, Durability durability)
+    private EventLog(RedisDeployment deployment, string name, Durability durability)
     {
-        _deployment = deployment;
-        _durability = durability;
-        _writer = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
-        Stream = stream;
+        Stream = $"{{{name}}}";
+        _services = new ServiceCollection().AddSingleton(_ => deployment).AddRedisCoordinationCore()
+            .Configure(options => options.Durability = durability).ConfigureEvent<WorkItem>(events => events.Stream = Stream)
+            .Services.BuildServiceProvider();
     }
 
     public string Stream { get; }
 
-    public IDatabase Database => _deployment.Database;
+    public IDatabase Database => _services.GetRequiredService<RedisDeployment>().Database;
 
     public IReadOnlyList<int> Acknowledged => _acknowledged;
 
-    public static async Task<EventLog> ConnectAsync(string connectionString, string stream, Durability durability)
+    public static async Task<EventLog> ConnectAsync(string connectionString, string name, Durability durability)
     {
         var options = ConfigurationOptions.Parse(connectionString);
         options.AsyncTimeout = 1000;
-        return new EventLog(await RedisDeployment.ConnectAsync(options), stream, durability);
+        return new EventLog(await RedisDeployment.ConnectAsync(options), name, durability);
     }
 
     /// <summary>
@@ -53,7 +48,7 @@ internal sealed class EventLog : IAsyncDisposable
             var number = _next++;
             try
             {
-                await _writer.EvaluateAsync(s_append, [Stream], Fields(number), _durability, deadline.Token);
+                await _services.GetRequiredService<IEventPublisher>().PublishAsync(new WorkItem(number), deadline.Token);
             }
             catch (Exception e) when (e is RedisException or TimeoutException or NotDurableException)
             {
@@ -68,21 +63,13 @@ internal sealed class EventLog : IAsyncDisposable
         }
     }
 
-    public async ValueTask DisposeAsync()
+    /// <summary>Returns how often each event has changed the state. Leaves out events without an effect.</summary>
+    public async Task<Dictionary<int, int>> CountsAsync()
     {
-        await _writer.DisposeAsync();
-        await _deployment.DisposeAsync();
+        var store = _services.GetRequiredService<IRedisStore>();
+        var counts = await Task.WhenAll(Enumerable.Range(0, _next).Select(n => store.GetAsync<WorkCount>(WorkCount.IdOf(Stream, n))));
+        return counts.Index().Where(count => count.Item is not null).ToDictionary(count => count.Index, count => count.Item!.Value);
     }
 
-    private static RedisValue[] Fields(int number)
-    {
-        var topic = WorkItem.Topic("any");
-        return
-        [
-            StreamFields.EventId, string.Create(CultureInfo.InvariantCulture, $"event-{number}"),
-            StreamFields.EventType, topic.EventType,
-            StreamFields.SchemaVersion, topic.SchemaVersion,
-            "number", number,
-        ];
-    }
+    public ValueTask DisposeAsync() => _services.DisposeAsync();
 }

@@ -30,7 +30,7 @@ public sealed class KillMatrix : IDisposable
         page.AppendLine("""
             Real processes, ended by SIGKILL; each row is [a test](../Tests/Coordination.Tests/Kills). *Acknowledged* counts events
             whose append was acknowledged (to disk for the rows about Redis alone, by a replica for the failover). None of them may be
-            *lost*. State in Redis is changed by one script with the inbox and the acknowledgement, and must change *once*. A mail is
+            *lost*. State in Redis is changed by a transaction, and must change *once*. A mail is
             outside Redis: it may be *repeated*, but never with *another key*.
             """);
         page.AppendLine();

@@ -141,8 +141,7 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     private async Task CheckAsync(string fault, int kills, EventLog log, string kind, string mails)
     {
         var outcome = kind == State
-            ? Outcome.OfState(fault, kills, log, (await log.Database.HashGetAllAsync($"{log.Stream}:effects"))
-            .ToDictionary(e => (int)e.Name, e => (int)e.Value))
+            ? Outcome.OfState(fault, kills, log, await log.CountsAsync())
             : Outcome.OfMails(fault, kills, log, Directory.GetFiles(mails).Select(f => Path.GetFileName(f)));
         matrix.Add(outcome);
         Assert.True(outcome.IsRight, outcome.ToString());

@@ -4,7 +4,6 @@ using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.StreamWorkers;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
-using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 using Xunit.Sdk;
 
@@ -17,16 +16,13 @@ public sealed class ScheduledEventKillTests
     private const int Events = 10_000;
     private const int Cancelled = 1000;
     private const int Moved = 500;
-    private static readonly StreamTopic<WorkItem> s_topic = WorkItem.Topic("scheduled");
-    private static readonly RedisScript s_schedule = RedisScript.Load<StreamProducer>("schedule-event");
-    private static readonly RedisScript s_cancel = RedisScript.Load<StreamProducer>("cancel-event");
+    private static readonly TestTopic<WorkItem> s_topic = new("{scheduled}");
 
     [Fact]
     public async Task Each_event_arrives_once_and_never_early_although_consumers_and_primaries_are_killed()
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions());
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
-        await using var writer = new DurableWriter(client.Deployment, Options.Create(new DurableWriterOptions()));
         var random = Random.Shared;
         var start = DateTimeOffset.UtcNow;
         // The first events have the latest due times, so that there is time to cancel or move them.
@@ -34,7 +30,7 @@ public sealed class ScheduledEventKillTests
             n => n, n => start.AddSeconds(n < Cancelled + Moved ? 70 : 30).AddMilliseconds(random.Next(40_000)));
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(4));
         await Parallel.ForEachAsync(due, new ParallelOptions { MaxDegreeOfParallelism = 100, CancellationToken = bound.Token },
-            async (e, token) => await ScheduleAsync(writer, client, e.Key, e.Value, token));
+            async (e, token) => await ScheduleAsync(client, e.Key, e.Value, token));
         Assert.True(DateTimeOffset.UtcNow < due.Values.Min(), "The machine is too slow to schedule all events before the first one is due.");
 
         using var stopping = new CancellationTokenSource();
@@ -50,7 +46,7 @@ public sealed class ScheduledEventKillTests
                 // Spreads the changes, so that some of them happen while there is no primary.
                 await Task.Delay(random.Next(40_000), token);
                 var moved = due[n].AddSeconds(10);
-                await (n < Cancelled ? CancelAsync(writer, n, token) : ScheduleAsync(writer, client, n, moved, token));
+                await (n < Cancelled ? CancelAsync(client, n, token) : ScheduleAsync(client, n, moved, token));
                 if (DateTimeOffset.UtcNow > due[n])
                 {
                     late.Add(n);
@@ -85,7 +81,7 @@ public sealed class ScheduledEventKillTests
         var due = Enumerable.Range(0, 20).ToDictionary(n => n, _ => DateTimeOffset.UtcNow);
         foreach (var (number, time) in due)
         {
-            await client.Producer.ScheduleAsync(s_topic, new WorkItem(number), time, Id(number));
+            await client.EventsOf(s_topic).ScheduleAsync(new WorkItem(number), time, Id(number));
         }
 
         await AppendInTwoStepsAsync(crashAfter: 10);
@@ -99,7 +95,7 @@ public sealed class ScheduledEventKillTests
             var times = StreamKeys.ScheduleOf(s_topic.Key)[0];
             foreach (var id in (await client.Database.SortedSetRangeByScoreAsync(times)).Take(crashAfter))
             {
-                await client.Database.StreamAddAsync(s_topic.Key, StreamFields.EventId, id);
+                await client.Database.StreamAddAsync(s_topic.Key, "number", id.ToString().Split('-')[^1]);
                 if (--crashAfter > 0)
                 {
                     await client.Database.SortedSetRemoveAsync(times, id);
@@ -110,25 +106,20 @@ public sealed class ScheduledEventKillTests
 
     private static string Id(int number) => string.Create(CultureInfo.InvariantCulture, $"event-{number}");
 
-    private static async Task ScheduleAsync(
-        DurableWriter writer, TestClient client, int number, DateTimeOffset due, CancellationToken token)
-    {
-        using var scheduled = client.Producer.PrepareSchedule(s_topic, new WorkItem(number), due, Id(number));
-        await WriteAsync(writer, s_schedule, scheduled.Keys, scheduled.Arguments, token);
-    }
+    private static Task ScheduleAsync(TestClient client, int number, DateTimeOffset due, CancellationToken token)
+        => WriteAsync(client, tx => tx.Schedule(new WorkItem(number), due, Id(number)), token);
 
-    private static Task CancelAsync(DurableWriter writer, int number, CancellationToken token)
-        => WriteAsync(writer, s_cancel, StreamKeys.ScheduleOf(s_topic.Key), [Id(number)], token);
+    private static Task CancelAsync(TestClient client, int number, CancellationToken token)
+        => WriteAsync(client, tx => tx.CancelScheduled<WorkItem>(Id(number)), token);
 
-    /// <summary>Repeats a write until a replica has it. Both scripts can safely run several times.</summary>
-    private static async Task WriteAsync(
-        DurableWriter writer, RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken token)
+    /// <summary>Repeats a write until a replica has it. Timers have keys, so a repetition is harmless.</summary>
+    private static async Task WriteAsync(TestClient client, Action<IRedisTransaction> write, CancellationToken token)
     {
         while (true)
         {
             try
             {
-                await writer.EvaluateAsync(script, keys, arguments, Durability.Replica, token);
+                await client.StoreOf(s_topic).WriteAsync(write, new() { Durability = Durability.Replica }, token);
                 return;
             }
             catch (Exception e) when (e is RedisException or TimeoutException or NotDurableException)
@@ -180,7 +171,7 @@ public sealed class ScheduledEventKillTests
 
     private static async Task<List<(int Number, DateTimeOffset At)>> ArrivedAsync(TestClient client)
         => (await client.Database.StreamRangeAsync(s_topic.Key)).Select(entry => (
-            int.Parse(((string)entry[StreamFields.EventId]!).Split('-')[1], CultureInfo.InvariantCulture),
+            (int)entry["number"],
             DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(((string)entry.Id!).Split('-')[0], CultureInfo.InvariantCulture)))).ToList();
 
     private static void Check(IEnumerable<(int Number, DateTimeOffset At)> arrived, Dictionary<int, DateTimeOffset> due)

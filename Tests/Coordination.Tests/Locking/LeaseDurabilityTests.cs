@@ -1,6 +1,5 @@
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Locking;
 
@@ -42,14 +41,6 @@ public sealed class LeaseDurabilityTests(DurableWriterTests.Pair redis) : IClass
         replica.Thaw();
 
         RedisLeaseProvider Provider(DurableWriter writer)
-            => new(client.Deployment, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance, writer);
-    }
-
-    [Fact]
-    public async Task A_provider_without_a_writer_says_so()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var thrown = await Assert.ThrowsAsync<ArgumentException>(() => client.Leases.AcquireAsync("x", s_replica));
-        Assert.Contains("LeaseOptions.Durability", thrown.Message, StringComparison.Ordinal);
+            => new(client.Deployment, writer, null, null);
     }
 }

@@ -41,11 +41,13 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
         var waiting = client.Leases.AcquireAsync("measured-lease");
         await client.UntilQueuedAsync("measured-lease", 1);
         await held.DisposeAsync();
+        telemetry.Observe();
         await (await waiting).DisposeAsync();
 
+        Assert.Contains(telemetry.Values, value => value is ("redis.lock.waiters", > 0));
         // Checks only the expected instruments, because other tests in this process also record measurements.
         string[] expected = ["redis.lock.acquisitions", "redis.lock.handovers", "redis.lock.wait.duration", "redis.lock.hold.duration",
-            "redis.lock.waiters"];
+            "redis.lock.contentions"];
         Assert.All(expected, name => Assert.Contains(telemetry.Values, v => v.Name == name));
         Assert.Empty(telemetry.With("measured-lease"));
     }

@@ -1,11 +1,6 @@
-using System.Text.Json.Serialization;
-
 namespace AspireRedis.Coordination.Tests.PubSub;
 
 internal sealed record Said(string Text, int Number = 0);
-
-[JsonSerializable(typeof(Said))]
-internal sealed partial class SaidJson : JsonSerializerContext;
 
 /// <summary>A handler that records messages and gaps in order.</summary>
 internal sealed class Listener(Func<Said, Task>? handle = null) : IChannelHandler<Said>

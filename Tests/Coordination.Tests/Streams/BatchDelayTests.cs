@@ -13,15 +13,15 @@ public sealed class BatchDelayTests(RedisFixture redis) : IClassFixture<RedisFix
     {
         const int Backlog = 55;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic($"delay-{partitions}").Partitioned(new StreamPartitions("delay", partitions), _ => "key");
-        var stream = topic.Partition("key").Key;
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, Backlog).Select(n => new Numbered(n)));
+        var topic = Numbered.Topic($"delay-{partitions}", partitions).With(events => events.PartitionKey = _ => "key");
+        var stream = topic.KeyOf("key");
+        await client.PublishAsync(topic, Enumerable.Range(0, Backlog).Select(n => new Numbered(n)));
         await using var group = new RunningGroup<Numbered>(
             client, topic, new() { Group = "g", BatchSize = 10, BatchDelay = TimeSpan.FromMinutes(1) });
         await Eventually.TrueAsync(
             async () => group.Received.Count == Backlog && await client.Database.PendingAsync(stream, "g") == 0, "the backlog is handled");
 
-        await client.Producer.AppendAsync(topic, new Numbered(Backlog));
+        await client.PublishAsync(topic, new Numbered(Backlog));
 
         await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "other" });
         await Eventually.TrueAsync(() => other.Received.Count == Backlog + 1, "a group without a delay handles the new event");

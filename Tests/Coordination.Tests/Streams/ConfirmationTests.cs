@@ -31,15 +31,15 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         const int Events = 200;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
-        var topic = Numbered.Topic("durable-first");
-        var options = new ConsumerGroupOptions<Numbered> { Group = "g", MaxConcurrency = Events, Durability = Durability.Replica };
+        var topic = Numbered.Topic("{durable-first}");
+        var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = Events, Durability = Durability.Replica };
         await using var group = new RunningGroup<Numbered>(client, topic, options, writer: writer);
-        await client.Producer.AppendAsync(topic, new Numbered(0));
+        await client.PublishAsync(topic, new Numbered(0));
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the first event is handled");
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
         Replica.Freeze();
-        await client.Producer.AppendAsync(topic, Enumerable.Range(1, Events).Select(n => new Numbered(n)));
+        await client.PublishAsync(topic, Enumerable.Range(1, Events).Select(n => new Numbered(n)));
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync(topic.Key, "g") == Events, "the group has read the events");
         await Eventually.TrueAsync(async () => (await client.Database.ExecuteAsync("CLIENT", "LIST")).ToString()
             .Contains(" cmd=wait ", StringComparison.Ordinal), "a confirmation waits for the replica");
@@ -50,7 +50,6 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         // Concurrent events share a script and a WAIT command.
         Assert.InRange(await client.CallsAsync("wait"), 1, 20);
         Assert.InRange(await client.CallsAsync("xrange"), 1, Events / 4);
-        Assert.All(group.Received, message => Assert.True(message.IsDurable));
     }
 
     [Fact]
@@ -58,8 +57,8 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
-        var topic = Numbered.Topic("durable-later");
-        var options = new ConsumerGroupOptions<Numbered>
+        var topic = Numbered.Topic("{durable-later}");
+        var options = new ConsumerGroupOptions
         {
             Group = "g",
             Durability = Durability.Replica,
@@ -68,8 +67,8 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         };
         await using var group = new RunningGroup<Numbered>(client, topic, options, writer: writer);
         Replica.Freeze();
-        using var measured = new StreamMeasurements(topic.Key);
-        await client.Producer.AppendAsync(topic, new Numbered(1));
+        using var measured = new StreamMeasurements(topic.Name);
+        await client.PublishAsync(topic, new Numbered(1));
         await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "failed") > 0, "a delivery fails");
         Assert.Empty(group.Received);
 
@@ -110,18 +109,18 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
-        var topic = Numbered.Topic("durable-returned");
+        var topic = Numbered.Topic("{durable-returned}");
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
         { Handlers = new SemaphoreSlim(1) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
-        await client.Producer.AppendAsync(topic, new Numbered(1), "event-1");
+        await client.PublishAsync(topic, new Numbered(1), "event-1");
         var lost = await client.Database.StreamRangeAsync(topic.Key);
         var inFlight = new InFlightEntries(TimeProvider.System);
         var entry = Assert.Single(inFlight.Add(StreamEntryReply.From(lost), readFrom));
         await client.Database.KeyDeleteAsync(topic.Key);
         var processor = new EventProcessor(
-            group, [new(topic.EventType, topic.Decode, null, HandleAsync: null!)], null, new EventConfirmer(group, writer, null!));
+            group, [new(topic.Type.Name, topic.Type.Decode, null, HandleAsync: null!)], null, new EventConfirmer(group, writer, null!));
         Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, CancellationToken.None));
 
         await client.Database.StreamAddAsync(topic.Key, lost[0].Values, lost[0].Id);
@@ -142,12 +141,12 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
         await using var lease = await client.Leases.AcquireAsync("partition");
-        var (topic, clock) = (Numbered.Topic("durable-paused"), new FakeTimeProvider());
+        var (topic, clock) = (Numbered.Topic("{durable-paused}"), new FakeTimeProvider());
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             clock, NullLogger.Instance)
         { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", lease) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
-        await client.AppendNumbersAsync(topic.Key, 0, 2);
+        await client.AppendNumbersAsync(topic.Name, 0, 2);
         var batch = new InFlightEntries(clock).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
         var confirmer = new EventConfirmer(group, writer, null!);
         Assert.True(await confirmer.ConfirmAsync(batch[0], Durability.Replica, CancellationToken.None));
@@ -159,27 +158,12 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     }
 
     [Fact]
-    public async Task Batched_writes_without_a_replica_are_not_repeated()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
-        var script = RedisScript.Load<DurableWriterCases>("store-batch", repeatable: true);
-        await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
-        Replica.Freeze();
-
-        await Task.WhenAll(Enumerable.Range(0, 10).Select(n => Assert.ThrowsAsync<NotDurableException>(
-            () => writer.WriteBatchedAsync(script, [$"unreplicated:{n}"], [n], Durability.Replica, CancellationToken.None))));
-
-        Assert.Equal(10, await client.CallsAsync("hset"));
-    }
-
-    [Fact]
     public async Task Lost_event_is_not_confirmed_by_the_event_that_has_its_entry_id_now()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
-        var topic = Numbered.Topic("durable-lost");
-        var id = await client.Producer.AppendAsync(topic, new Numbered(1), "event-1");
+        var topic = Numbered.Topic("{durable-lost}");
+        string id = (await client.Database.StreamAddAsync(topic.Key, topic.Encode(new Numbered(1), "event-1")))!;
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
         { Handlers = new SemaphoreSlim(1) };

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Streams;
 
 public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
-    public static TheoryData<string, Action<ConsumerGroupOptions<Numbered>>> Refused => new()
+    public static TheoryData<string, Action<ConsumerGroupOptions>> Refused => new()
     {
         { "Group", o => o.Group = "" },
         { "Group", o => o.Group = " " },
@@ -26,6 +26,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         { "RetryDelay", o => o.RetryDelay = TimeSpan.Zero },
         { "MaxRetryDelay", o => o.MaxRetryDelay = o.RetryDelay - TimeSpan.FromMilliseconds(1) },
         { "ForgetConsumersAfter", o => o.ForgetConsumersAfter = o.MinIdle - TimeSpan.FromMilliseconds(1) },
+        { "DeduplicationPeriod", o => o.DeduplicationPeriod = TimeSpan.Zero },
         { "MaxWaitingInOrder", o => o.MaxWaitingInOrder = 0 },
         { "DrainTimeout", o => o.DrainTimeout = TimeSpan.FromTicks(-1) },
         { "DrainTimeout", o => o.DrainTimeout = TimeSpan.MaxValue },
@@ -35,12 +36,12 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
 
     [Theory]
     [MemberData(nameof(Refused), DisableDiscoveryEnumeration = true)]
-    public async Task Bad_options_are_refused_with_their_name(string name, Action<ConsumerGroupOptions<Numbered>> spoil)
+    public async Task Bad_options_are_refused_with_their_name(string name, Action<ConsumerGroupOptions> spoil)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var options = new ConsumerGroupOptions<Numbered> { Group = "g" };
+        var options = new ConsumerGroupOptions { Group = "g" };
         spoil(options);
-        var thrown = Assert.ThrowsAny<ArgumentException>(() => new RunningGroup<Numbered>(client, Numbered.Topic("refused"), options));
+        var thrown = Assert.ThrowsAny<ArgumentException>(() => new RunningGroup<Numbered>(client, Numbered.Topic("{refused}"), options));
         Assert.Equal(name, thrown.ParamName);
     }
 }

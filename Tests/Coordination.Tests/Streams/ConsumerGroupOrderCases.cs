@@ -12,11 +12,11 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     public async Task Events_of_a_key_are_handled_one_after_the_other_and_those_of_others_meanwhile()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Numbered.Topic("lanes"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));
+        await client.PublishAsync(Numbered.Topic("{lanes}"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));
         var running = new ConcurrentDictionary<int, int>();
         var overlaps = 0;
         var parallel = 0;
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("lanes"), Options(), async (message, _) =>
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{lanes}"), Options(), async (message, _) =>
         {
             var key = message.Value.Number % 10;
             if (running.AddOrUpdate(key, 1, (_, n) => n + 1) > 1)
@@ -26,10 +26,9 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
             InterlockedMax(ref parallel, running.Values.Count(n => n > 0));
             await Task.Delay(1, CancellationToken.None);
             running.AddOrUpdate(key, 0, (_, n) => n - 1);
-            return HandlerResult.Handled;
         });
 
-        await Eventually.TrueAsync(async () => group.Received.Count >= 400 && await client.Database.PendingAsync("lanes", "g") == 0,
+        await Eventually.TrueAsync(async () => group.Received.Count >= 400 && await client.Database.PendingAsync("{lanes}", "g") == 0,
             "all events are handled");
 
         Assert.Equal(0, overlaps);
@@ -41,17 +40,17 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     public async Task An_event_that_fails_holds_up_its_own_key_until_it_succeeds_and_no_other()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Numbered.Topic("held-up"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
+        await client.PublishAsync(Numbered.Topic("{held-up}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
         var healed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var handled = new ConcurrentQueue<int>();
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("held-up"), Options(), (message, _) =>
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{held-up}"), Options(), (message, _) =>
         {
             if (message.Value.Number == 3 && !healed.Task.IsCompleted)
             {
                 throw new InvalidOperationException("not yet");
             }
             handled.Enqueue(message.Value.Number);
-            return Task.FromResult(HandlerResult.Handled);
+            return Task.CompletedTask;
         });
         await Eventually.TrueAsync(() => handled.Count == 180, "the other keys are handled");
         Assert.DoesNotContain(handled, n => n % 10 == 3);
@@ -69,10 +68,10 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StreamAddAsync("{poisoned-key}", [new("schema_version", 1), new("number", "x")]);
-        await client.Producer.AppendAsync(Numbered.Topic("{poisoned-key}"), [new Numbered(5), new Numbered(15)]);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{poisoned-key}"), Options(o => o.MaxDeliveries = 2),
+        await client.PublishAsync(Numbered.Topic("{poisoned-key}"), [new Numbered(5), new Numbered(15)]);
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{poisoned-key}"), Options(o => o.MaxDeliveries = 2),
             (message, _) => message.Value.Number == 5 ? throw new InvalidOperationException("always")
-            : Task.FromResult(HandlerResult.Handled));
+            : Task.CompletedTask);
 
         await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{poisoned-key}:dead") == 2,
             "both events are dead letters");
@@ -81,15 +80,13 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task An_event_without_a_key_because_OrderBy_throws_fails()
+    public async Task An_event_without_a_key_because_OrderingKey_throws_fails()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Numbered.Topic("{no-key}"), [new Numbered(5), new Numbered(6)]);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{no-key}"), Options(o =>
-        {
-            o.MaxDeliveries = 2;
-            o.OrderBy = e => e.Number == 5 ? throw new InvalidOperationException("no key") : "6";
-        }));
+        await client.PublishAsync(Numbered.Topic("{no-key}"), [new Numbered(5), new Numbered(6)]);
+        await using var group = new RunningGroup<Numbered>(client,
+            Ordered("{no-key}").With(events => events.OrderingKey = e => e.Number == 5 ? throw new InvalidOperationException("no key") : "6"),
+            Options(o => o.MaxDeliveries = 2));
 
         await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{no-key}:dead") == 1, "the event is a dead letter");
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{no-key}", "g") == 0, "nothing is pending");
@@ -100,17 +97,16 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     public async Task No_more_is_read_than_may_wait_in_order()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Numbered.Topic("full"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
+        await client.PublishAsync(Numbered.Topic("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("full"),
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{full}"),
             Options(o => (o.BatchSize, o.MaxWaitingInOrder) = (10, 25)), async (_, _) =>
         {
             await gate.Task;
-            return HandlerResult.Handled;
         });
         // One event is in the handler, and 25 are waiting. The reads return 4, 7, 10 and 10 entries, because the consumer starts with small
         // reads until it knows how large the entries are.
-        await Eventually.TrueAsync(async () => group.Received.Count == 1 && await client.Database.PendingAsync("full", "g") == 31,
+        await Eventually.TrueAsync(async () => group.Received.Count == 1 && await client.Database.PendingAsync("{full}", "g") == 31,
             "the consumer has read as many events as it may");
 
         gate.SetResult();
@@ -123,20 +119,21 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
     public async Task What_an_earlier_life_had_not_finished_keeps_its_order()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Numbered.Topic("second-life"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
-        await client.Database.ReadWithoutAcknowledgingAsync("second-life", "g", "stable", 60);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("second-life"), Options(o => o.Consumer = "stable"));
+        await client.PublishAsync(Numbered.Topic("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
+        await client.Database.ReadWithoutAcknowledgingAsync("{second-life}", "g", "stable", 60);
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{second-life}"), Options(o => o.Consumer = "stable"));
 
         await Eventually.TrueAsync(() => group.Received.Count == 100, "all events are handled");
         AssertOrdered(group, 100);
     }
 
-    private static ConsumerGroupOptions<Numbered> Options(Action<ConsumerGroupOptions<Numbered>>? configure = null)
+    private static TestTopic<Numbered> Ordered(string name) => new(name, events => events.OrderingKey = n => $"{n.Number % 10}");
+
+    private static ConsumerGroupOptions Options(Action<ConsumerGroupOptions>? configure = null)
     {
-        var options = new ConsumerGroupOptions<Numbered>
+        var options = new ConsumerGroupOptions
         {
             Group = "g",
-            OrderBy = n => $"{n.Number % 10}",
             RetryDelay = TimeSpan.FromMilliseconds(20),
             MaxRetryDelay = TimeSpan.FromMilliseconds(100),
             MaxDeliveries = 1000,

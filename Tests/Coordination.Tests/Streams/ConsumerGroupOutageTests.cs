@@ -17,8 +17,8 @@ public sealed partial class ConsumerGroupOutageTests
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
         await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-xack");
         await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("refused"), new() { Group = "g" });
-        await client.AppendNumbersAsync("refused", 0, 10);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{refused}"), new() { Group = "g" });
+        await client.AppendNumbersAsync("{refused}", 0, 10);
         await Eventually.TrueAsync(async () => await StatisticAsync("commandstats", RefusedAcknowledgements()) > 2, "Redis rejects the acknowledgements");
         var connections = await StatisticAsync("stats", Connections());
 
@@ -26,7 +26,7 @@ public sealed partial class ConsumerGroupOutageTests
 
         Assert.Equal(connections, await StatisticAsync("stats", Connections()));
         await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "+xack");
-        await Eventually.TrueAsync(async () => await admin.Database.PendingAsync("refused", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await admin.Database.PendingAsync("{refused}", "g") == 0, "no event is pending");
 
         async Task<int> StatisticAsync(string section, Regex pattern)
             => int.Parse(pattern.Match((string)(await admin.Database.ExecuteAsync("INFO", section))!).Groups[1].Value,
@@ -45,7 +45,7 @@ public sealed partial class ConsumerGroupOutageTests
         await using var own = await OwnServers.StartAsync(
             new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString, configure: o => o.AsyncTimeout = 2000);
-        var topic = Numbered.Topic("restarted");
+        var topic = Numbered.Topic("{restarted}");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(2) });
 
         var appended = new List<int>();
@@ -58,7 +58,7 @@ public sealed partial class ConsumerGroupOutageTests
                 {
                     try
                     {
-                        await client.Producer.AppendAsync(topic, new Numbered(number));
+                        await client.PublishAsync(topic, new Numbered(number));
                     }
                     catch (Exception e) when (e is RedisException or TimeoutException)
                     {
@@ -80,11 +80,11 @@ public sealed partial class ConsumerGroupOutageTests
             own.Server.Kill();
             await appending;
             await own.Server.StartAsync();
-            await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("restarted"), "the client is connected again");
+            await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{restarted}"), "the client is connected again");
         }
 
         await Eventually.TrueAsync(() => !appended.Except(group.Received.Numbers()).Any(), "all acknowledged events are handled");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("restarted", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{restarted}", "g") == 0, "no event is pending");
         Assert.False(group.Completion.IsCompleted);
     }
 
@@ -94,13 +94,13 @@ public sealed partial class ConsumerGroupOutageTests
         await using var own = await OwnServers.StartAsync(
             new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("emptied"), new() { Group = "g" });
-        await client.AppendNumbersAsync("emptied", 1, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{emptied}"), new() { Group = "g" });
+        await client.AppendNumbersAsync("{emptied}", 1, 1);
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
 
         own.Server.Kill();
         await own.Server.StartAsync();
-        await Eventually.HoldsAsync(() => client.AppendNumbersAsync("emptied", 2, 1), "the client is connected again");
+        await Eventually.HoldsAsync(() => client.AppendNumbersAsync("{emptied}", 2, 1), "the client is connected again");
 
         await Eventually.TrueAsync(() => group.Received.Any(m => m.Value.Number == 2), "the consumers handle new events");
     }
@@ -110,13 +110,13 @@ public sealed partial class ConsumerGroupOutageTests
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("deleted"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deleted}"),
             new() { Group = "g", BlockTimeout = TimeSpan.FromHours(1) });
-        await client.AppendNumbersAsync("deleted", 1, 1);
+        await client.AppendNumbersAsync("{deleted}", 1, 1);
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
 
-        await client.Database.KeyDeleteAsync("deleted");
-        await client.AppendNumbersAsync("deleted", 2, 1);
+        await client.Database.KeyDeleteAsync("{deleted}");
+        await client.AppendNumbersAsync("{deleted}", 2, 1);
 
         await Eventually.TrueAsync(() => group.Received.Count == 2, "the consumers handle new events");
     }
@@ -126,22 +126,22 @@ public sealed partial class ConsumerGroupOutageTests
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("cut"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{cut}"),
             new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
         for (var round = 0; round < 5; round++)
         {
-            await Task.WhenAll(client.AppendNumbersAsync("cut", round * 50, 50), KillReaderAsync());
+            await Task.WhenAll(client.AppendNumbersAsync("{cut}", round * 50, 50), KillReaderAsync());
         }
 
         // MinIdle is longer than the test. The consumer itself must therefore find the entries that were assigned to it, but whose reply it
         // never received.
         await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 250, "each event is handled");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("cut", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{cut}", "g") == 0, "no event is pending");
 
         async Task KillReaderAsync()
         {
             var clients = ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n');
-            foreach (var reader in clients.Where(c => c.Contains("cut-g", StringComparison.Ordinal)))
+            foreach (var reader in clients.Where(c => c.Contains("{cut}-g", StringComparison.Ordinal)))
             {
                 await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", reader.Split(' ')[0]["id=".Length..]);
             }

@@ -15,11 +15,11 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     public async Task A_blocked_read_is_ended_at_once()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("blocked-read"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{blocked-read}"),
             new() { Group = "g", BlockTimeout = s_block });
         await Eventually.TrueAsync(
             async () => ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n')
-                .Any(c => c.Contains("blocked-read-g", StringComparison.Ordinal) && c.Contains("cmd=xreadgroup", StringComparison.Ordinal)
+                .Any(c => c.Contains("{blocked-read}-g", StringComparison.Ordinal) && c.Contains("cmd=xreadgroup", StringComparison.Ordinal)
                 && c.Contains("flags=b", StringComparison.Ordinal)),
             "the consumer is blocked in a read");
 
@@ -34,7 +34,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         await client.Database.ExecuteAsync("CONFIG", "SET", "slowlog-log-slower-than", 0);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("own"), new() { Group = "g", BlockTimeout = s_block });
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{own}"), new() { Group = "g", BlockTimeout = s_block });
         await Eventually.TrueAsync(
             async () => ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n')
                 .Any(c => c.Contains("cmd=xreadgroup", StringComparison.Ordinal) && c.Contains("flags=b", StringComparison.Ordinal)),
@@ -56,12 +56,12 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     public async Task Stopping_at_any_moment_ends_within_the_bound_and_loses_nothing()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("any-moment");
+        var topic = Numbered.Topic("{any-moment}");
         var received = new List<int>();
         var clock = Stopwatch.StartNew();
         for (var i = 0; i < 60; i++)
         {
-            var appending = client.AppendNumbersAsync("any-moment", i, 1);
+            var appending = client.AppendNumbersAsync("{any-moment}", i, 1);
             await using var group = new RunningGroup<Numbered>(client, topic,
                 new() { Group = "g", Consumer = "same", BlockTimeout = s_block });
             // Stops the group at different times, from before it is connected to long after its blocking read has started.
@@ -76,25 +76,24 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         await using var last = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "same" });
         await Eventually.TrueAsync(() => received.Concat(last.Received.Numbers()).Distinct().Count() == 60,
             "all events are handled");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("any-moment", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{any-moment}", "g") == 0, "no event is pending");
     }
 
     [Fact]
     public async Task A_running_handler_finishes_and_what_has_not_begun_is_left_to_the_next_instance()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("draining");
-        await client.AppendNumbersAsync("draining", 0, 25);
+        var topic = Numbered.Topic("{draining}");
+        await client.AppendNumbersAsync("{draining}", 0, 25);
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var first = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", Consumer = "first", MaxConcurrency = 1, BatchSize = 10, BlockTimeout = s_block,
             DrainTimeout = TimeSpan.FromMinutes(5) }, async (_, _) =>
             {
                 await gate.Task;
-                return HandlerResult.Handled;
             });
         var read = 0L;
-        await Eventually.TrueAsync(async () => (read = await client.Database.PendingOfAsync("draining", "g", "first")) >= 20
+        await Eventually.TrueAsync(async () => (read = await client.Database.PendingOfAsync("{draining}", "g", "first")) >= 20
             && first.Received.Count > 0, "the consumer has read as many events as it may, and the handler has started");
         Assert.Single(first.Received);
 
@@ -104,7 +103,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         await first.Completion.WaitAsync(s_bound);
 
         Assert.Equal([0], first.Received.Numbers());
-        Assert.Equal(read - 1, await client.Database.PendingAsync("draining", "g"));
+        Assert.Equal(read - 1, await client.Database.PendingAsync("{draining}", "g"));
         await using var next = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", Consumer = "next", MinIdle = TimeSpan.FromMilliseconds(300) });
         await Eventually.TrueAsync(() => next.Received.Count >= 24, "the next instance handles the other events");
@@ -115,19 +114,18 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     public async Task A_handler_that_needs_longer_than_the_drain_timeout_is_cancelled_and_its_event_comes_again()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("overdue", 0, 1);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("overdue"),
+        await client.AppendNumbersAsync("{overdue}", 0, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{overdue}"),
             new() { Group = "g", BlockTimeout = s_block, DrainTimeout = TimeSpan.FromMilliseconds(200) }, async (_, cancellationToken) =>
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
-                return HandlerResult.Handled;
             });
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler is running");
 
         await group.StopAsync();
         await group.Completion.WaitAsync(s_bound);
 
-        Assert.Equal(1, await client.Database.PendingAsync("overdue", "g"));
+        Assert.Equal(1, await client.Database.PendingAsync("{overdue}", "g"));
     }
 
     [Fact]
@@ -135,8 +133,8 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("away"), new() { Group = "g" });
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("away"), "the group is created");
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{away}"), new() { Group = "g" });
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{away}"), "the group is created");
         own.Server.Kill();
 
         await group.StopAsync();

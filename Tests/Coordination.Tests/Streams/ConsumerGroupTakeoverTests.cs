@@ -11,33 +11,32 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     public async Task What_a_killed_process_had_read_is_handled_by_another_instance()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("killed", 0, 20);
-        await using var puppet = PuppetProcess.Start("consume", [redis.ConnectionString, "killed", "g", "killed"]);
+        await client.AppendNumbersAsync("{killed}", 0, 20);
+        await using var puppet = PuppetProcess.Start("consume", [redis.ConnectionString, "{killed}", "g", "{killed}"]);
         await puppet.WaitForOutputAsync("holding");
-        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("killed", "g", "killed") == 20,
+        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{killed}", "g", "{killed}") == 20,
             "the consumer has read all events");
 
         puppet.Kill();
 
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("killed"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{killed}"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromSeconds(1) });
         await Eventually.TrueAsync(() => group.Received.Count >= 20, "the successor handles the events");
         Assert.Equal(Enumerable.Range(0, 20), group.Received.Numbers());
         Assert.All(group.Received, m => Assert.Equal(2, m.DeliveryCount));
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("killed", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{killed}", "g") == 0, "no event is pending");
     }
 
     [Fact]
     public async Task A_running_handler_keeps_its_entry_from_becoming_idle()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("refreshed", 0, 1);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("refreshed"),
-            new() { Group = "g", Consumer = "slow", MinIdle = TimeSpan.FromSeconds(3), DrainTimeout = TimeSpan.Zero },
+        await client.AppendNumbersAsync("{refreshed}", 0, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{refreshed}"),
+            new() { Group = "g", Consumer = "{slow}", MinIdle = TimeSpan.FromSeconds(3), DrainTimeout = TimeSpan.Zero },
             async (_, cancellationToken) =>
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
-                return HandlerResult.Handled;
             });
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler is running");
 
@@ -45,7 +44,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await Eventually.TrueAsync(async () =>
         {
             var before = idle;
-            idle = (await client.Database.StreamPendingMessagesAsync("refreshed", "g", 1, "slow")).Single().IdleTimeInMilliseconds;
+            idle = (await client.Database.StreamPendingMessagesAsync("{refreshed}", "g", 1, "{slow}")).Single().IdleTimeInMilliseconds;
             return idle < before;
         }, "the event's idle time is reset");
         Assert.Single(group.Received);
@@ -56,24 +55,23 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     public async Task What_a_living_process_works_on_longer_than_MinIdle_is_left_to_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("slow");
+        var topic = Numbered.Topic("{slow}");
         var minIdle = TimeSpan.FromSeconds(3);
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await client.AppendNumbersAsync("slow", 0, 30);
+        await client.AppendNumbersAsync("{slow}", 0, 30);
         // The reads return 4, 7 and 10 entries, because the consumer starts with small reads until it knows how large the entries are. One
         // event is in the handler. The others are in the consumer's queue, or in a read that does not fit into the queue.
         await using var slow = new RunningGroup<Numbered>(client, topic,
-            new() { Group = "g", Consumer = "slow", MaxConcurrency = 1, BatchSize = 10, MinIdle = minIdle }, async (_, _) =>
+            new() { Group = "g", Consumer = "{slow}", MaxConcurrency = 1, BatchSize = 10, MinIdle = minIdle }, async (_, _) =>
             {
                 await gate.Task;
-                return HandlerResult.Handled;
             });
-        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("slow", "g", "slow") == 21,
+        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{slow}", "g", "{slow}") == 21,
             "the consumer has read as many events as it may");
         // Adds a dead consumer's events, for which the slow consumer has no room either.
-        await client.Database.ReadWithoutAcknowledgingAsync("slow", "g", "dead", 3);
+        await client.Database.ReadWithoutAcknowledgingAsync("{slow}", "g", "dead", 3);
         await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "other", MinIdle = minIdle });
-        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("slow", "g", "dead") == 0,
+        await Eventually.TrueAsync(async () => await client.Database.PendingOfAsync("{slow}", "g", "dead") == 0,
             "a consumer claims the dead consumer's events");
 
         // Waits long enough for the other consumer to claim any events whose idle time the slow consumer does not reset.
@@ -81,7 +79,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         Assert.DoesNotContain(other.Received, m => m.Value.Number < 21);
 
         gate.SetResult();
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("slow", "g") == 0, "all events are handled");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{slow}", "g") == 0, "all events are handled");
         Assert.Equal(Enumerable.Range(0, 30), slow.Received.Concat(other.Received).Numbers());
         Assert.All(slow.Received, m => Assert.Equal(m.Value.Number < 21 ? 1 : 2, m.DeliveryCount));
     }
@@ -93,13 +91,13 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         const int Dead = 1200;
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
-        await client.AppendNumbersAsync("head", 0, Busy + Dead + 1);
-        await client.Database.ReadWithoutAcknowledgingAsync("head", "g", "busy", Busy);
-        await client.Database.ReadWithoutAcknowledgingAsync("head", "g", "dead", Dead);
-        var dead = await client.Database.StreamPendingMessagesAsync("head", "g", Dead, "dead");
-        await client.Database.ExecuteAsync("XCLAIM", ["head", "g", "dead", 0, .. dead.Select(p => (object)p.MessageId), "IDLE", 7_200_000,
+        await client.AppendNumbersAsync("{head}", 0, Busy + Dead + 1);
+        await client.Database.ReadWithoutAcknowledgingAsync("{head}", "g", "busy", Busy);
+        await client.Database.ReadWithoutAcknowledgingAsync("{head}", "g", "dead", Dead);
+        var dead = await client.Database.StreamPendingMessagesAsync("{head}", "g", Dead, "dead");
+        await client.Database.ExecuteAsync("XCLAIM", ["{head}", "g", "dead", 0, .. dead.Select(p => (object)p.MessageId), "IDLE", 7_200_000,
             "JUSTID"]);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("head"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{head}"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromHours(1) });
 
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the successor has started, and handles the unread event");
@@ -111,16 +109,16 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         {
             // Handlers wait for the acknowledgement. If the acknowledgement fails, it is retried after one second on this clock.
             clock.Advance(TimeSpan.FromSeconds(1));
-            return group.Received.Count > Dead && await client.Database.PendingAsync("head", "g") == Busy;
+            return group.Received.Count > Dead && await client.Database.PendingAsync("{head}", "g") == Busy;
         }, "the successor handles its events, and only the busy consumer's event is pending");
         Assert.Equal(Enumerable.Range(Busy, Dead + 1), group.Received.Numbers());
-        Assert.Equal(Busy, await client.Database.PendingOfAsync("head", "g", "busy"));
+        Assert.Equal(Busy, await client.Database.PendingOfAsync("{head}", "g", "busy"));
     }
 
     [Theory]
-    [InlineData("trimmed:other", "successor")]
+    [InlineData("{trimmed:other}", "successor")]
     // With the same name, the consumer finds the entries when it starts, not when it searches for dead consumers.
-    [InlineData("trimmed:same", "dead")]
+    [InlineData("{trimmed:same}", "dead")]
     public async Task Entries_that_were_trimmed_while_pending_are_cleared(string key, string successor)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -140,10 +138,10 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     public async Task An_instance_that_comes_back_under_its_name_finds_at_once_what_it_had_not_finished()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("resumed", 0, 350);
-        await client.Database.ReadWithoutAcknowledgingAsync("resumed", "g", "stable", 320);
-        await client.Database.ReadWithoutAcknowledgingAsync("resumed", "g", "another", 10);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("resumed"),
+        await client.AppendNumbersAsync("{resumed}", 0, 350);
+        await client.Database.ReadWithoutAcknowledgingAsync("{resumed}", "g", "stable", 320);
+        await client.Database.ReadWithoutAcknowledgingAsync("{resumed}", "g", "another", 10);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{resumed}"),
             new() { Group = "g", Consumer = "stable", MinIdle = TimeSpan.FromHours(1) });
 
         await Eventually.TrueAsync(() => group.Received.Count >= 340, "the consumer handles its pending events and the new ones");

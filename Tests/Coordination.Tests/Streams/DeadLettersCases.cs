@@ -11,13 +11,13 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task Dead_letters_are_listed_in_pages_by_group_with_all_that_is_known()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         var entries = await FailAsync(client, "{paged}", "g", 25);
         await FailAsync(client, "{paged}", "h", 0);
 
-        var first = await letters.ListAsync("{paged}", "g", count: 10);
-        var second = await letters.ListAsync("{paged}", "g", first.Next, 10);
-        var third = await letters.ListAsync("{paged}", "g", second.Next, 10);
+        var first = await letters.ListAsync("{paged}", Of("g"), count: 10);
+        var second = await letters.ListAsync("{paged}", Of("g"), first.Next, 10);
+        var third = await letters.ListAsync("{paged}", Of("g"), second.Next, 10);
 
         Assert.Equal((10, 10, 5), (first.Items.Count, second.Items.Count, third.Items.Count));
         Assert.Null(third.Next);
@@ -40,7 +40,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task A_requeued_letter_is_handled_by_its_group_and_skipped_by_the_others_with_the_same_event_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         await FailAsync(client, "{requeued}", "g", 1);
         var letter = (await letters.ListAsync("{requeued}")).Items.Single();
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{requeued}"), new() { Group = "other" });
@@ -65,12 +65,12 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task A_letter_that_dies_again_can_be_requeued_again()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         await FailAsync(client, "{twice}", "g", 1);
         await letters.RequeueAsync("{twice}", (await letters.ListAsync("{twice}")).Items.Single().Id);
         await FailAsync(client, "{twice}", "g", 0, 1);
 
-        Assert.Equal(new(1, null), await letters.RequeueAsync("{twice}", new DeadLetterFilter { Groups = ["g"] }));
+        Assert.Equal(new(1, null), await letters.RequeueAllAsync("{twice}", Of("g")));
 
         var entry = (await client.Database.StreamRangeAsync("{twice}")).Last();
         Assert.Equal("only_for_group", entry.Values[0].Name);
@@ -82,7 +82,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task A_letter_that_cannot_be_put_back_stays()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         await FailAsync(client, "{in-the-way}", "g", 1);
         var letter = (await letters.ListAsync("{in-the-way}")).Items.Single();
         await client.Database.KeyDeleteAsync("{in-the-way}");
@@ -97,14 +97,14 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task All_of_a_group_are_requeued_and_a_deleted_one_is_gone()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         await FailAsync(client, "{many}", "g", 20);
         await FailAsync(client, "{many}", "h", 0);
-        var removed = (await letters.ListAsync("{many}", "g")).Items[7];
+        var removed = (await letters.ListAsync("{many}", Of("g"))).Items[7];
         Assert.True(await letters.DeleteAsync("{many}", removed.Id));
         Assert.False(await letters.DeleteAsync("{many}", removed.Id));
 
-        Assert.Equal(new(19, null), await letters.RequeueAsync("{many}", new DeadLetterFilter { Groups = ["g"] }));
+        Assert.Equal(new(19, null), await letters.RequeueAllAsync("{many}", Of("g")));
 
         Assert.Equal(20, (await letters.ListAsync("{many}")).Items.Count);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{many}"), new() { Group = "g" });
@@ -118,10 +118,10 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     public async Task Those_that_a_filter_means_are_counted_and_requeued_in_batches_and_once()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
+        var letters = client.DeadLetters;
         await FailAsync(client, "{filtered}", "g", 5);
         await FailAsync(client, "{filtered}", "h", 0);
-        var late = new DeadLetterFilter { Groups = ["g"], Reason = "INVALIDoperation", EventType = Numbered.Topic("{filtered}").EventType };
+        var late = new DeadLetterFilter { Groups = ["g"], Reason = "INVALIDoperation", EventType = "numbered" };
         DeadLetterFilter[] none =
         [
             late with { Reason = "timeout" }, late with { EventType = "other" }, late with { Groups = ["i"] },
@@ -134,36 +134,38 @@ public abstract class DeadLettersCases(IRedisFixture redis)
         Assert.Equal(new(5, null), await letters.CountAsync("{filtered}", late with { YoungerThan = TimeSpan.FromHours(1), OlderThan = TimeSpan.Zero }));
         Assert.Equal(10, (await letters.ListAsync("{filtered}")).Items.Count);
 
-        var first = await letters.RequeueAsync("{filtered}", late, limit: 3);
+        var first = await letters.RequeueAllAsync("{filtered}", late, count: 3);
         // The requeued events fail again in the meantime. The next batch must not include them.
         await FailAsync(client, "{filtered}", "g", 0, 3);
         // Repeats the call, as a client would if the reply was lost.
         Assert.Equal(2, (await letters.CountAsync("{filtered}", late, first.Next)).Count);
-        var second = await letters.RequeueAsync("{filtered}", late, limit: 3, first.Next);
+        var second = await letters.RequeueAllAsync("{filtered}", late, first.Next, count: 3);
 
         Assert.Equal((3, new DeadLetterBatch(2, null)), (first.Count, second));
-        Assert.Equal(3, (await letters.ListAsync("{filtered}", "g")).Items.Count);
-        Assert.Equal(5, (await letters.ListAsync("{filtered}", "h")).Items.Count);
+        Assert.Equal(3, (await letters.ListAsync("{filtered}", Of("g"))).Items.Count);
+        Assert.Equal(5, (await letters.ListAsync("{filtered}", Of("h"))).Items.Count);
     }
 
     [Fact]
     public async Task Bad_input_is_refused()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
-        await Assert.ThrowsAsync<ArgumentException>("entryId", () => letters.FindAsync("s", "x"));
+        var letters = client.DeadLetters;
+        Assert.Null(await letters.FindAsync("s", "x"));
         await Assert.ThrowsAsync<ArgumentException>("stream", () => letters.ListAsync(" "));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>("count", () => letters.ListAsync("s", count: 0));
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("limit", () => letters.RequeueAsync("s", new DeadLetterFilter(), limit: 0));
-        await Assert.ThrowsAsync<ArgumentException>("from", () => letters.CountAsync("s", new DeadLetterFilter(), "1-1"));
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("count", () => letters.ListAsync("s", count: DeadLetters.MaxPage + 1));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("count", () => letters.RequeueAllAsync("s", new DeadLetterFilter(), count: 0));
+        await Assert.ThrowsAsync<ArgumentException>("cursor", () => letters.CountAsync("s", new DeadLetterFilter(), "1-1"));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("count", () => letters.ListAsync("s", count: IDeadLetters.MaxPage + 1));
     }
+
+    private static DeadLetterFilter Of(string group) => new() { Groups = [group] };
 
     /// <summary>Appends events, and runs a group whose handler fails until all events are dead letters.</summary>
     private static async Task<IEnumerable<string>> FailAsync(TestClient client, string key, string groupName, int count,
         int? deadAfterwards = null)
     {
-        await client.Producer.AppendAsync(Numbered.Topic(key), Enumerable.Range(0, count).Select(n => new Numbered(n)));
+        await client.PublishAsync(Numbered.Topic(key), Enumerable.Range(0, count).Select(n => new Numbered(n)));
         var entries = (await client.Database.StreamRangeAsync(key)).Select(e => (string)e.Id!).ToList();
         var before = await client.Database.StreamLengthAsync($"{key}:dead");
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(key),

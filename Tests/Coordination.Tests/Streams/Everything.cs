@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using AspireRedis.Coordination.Tests.Support;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 
@@ -65,5 +66,5 @@ public sealed record Demanding(string Text)
 [JsonSerializable(typeof(List<int>))]
 public sealed partial class EverythingJson : JsonSerializerContext
 {
-    public static StreamTopic<Everything> Topic(string key) => new(key, "everything", 3, Default.Everything);
+    internal static TestTopic<Everything> Topic(string name) => new(name, events => events.Version = 3, Default.Options);
 }

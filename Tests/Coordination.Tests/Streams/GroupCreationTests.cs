@@ -13,21 +13,21 @@ public sealed class GroupCreationTests
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await PrepareAsync(client, "full");
+        await PrepareAsync(client, "{full}");
         await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
-        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => client.Database.StreamAddAsync("full", "a", "b"));
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => client.Database.StreamAddAsync("{full}", "a", "b"));
         Assert.Equal(RedisErrorKind.OutOfMemory, thrown.Kind);
 
         for (var start = 0; start < 2; start++)
         {
-            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("full"),
+            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{full}"),
                 new() { Group = "g", BatchSize = 1, MaxConcurrency = 1 });
             await Eventually.TrueAsync(() => group.Received.Count > 0, "the consumer handles events");
             if (start == 1)
             {
-                await KillReadersAsync(client, "full-g");
-                await Eventually.TrueAsync(async () => await new StreamGroups(client.Deployment)
-                    .DescribeAsync("full", "g") is { Lag: 0, Pending: 0 }, "the group has read and acknowledged all events");
+                await KillReadersAsync(client, "{full}-g");
+                await Eventually.TrueAsync(async () => await client.Groups
+                    .DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0 }, "the group has read and acknowledged all events");
             }
         }
     }
@@ -37,11 +37,11 @@ public sealed class GroupCreationTests
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
-        await PrepareAsync(admin, "permitted");
+        await PrepareAsync(admin, "{permitted}");
         await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-xgroup|create");
         await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
 
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("permitted"), new() { Group = "g" });
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{permitted}"), new() { Group = "g" });
 
         await Eventually.TrueAsync(() => group.Received.Count == 200, "the group has read and acknowledged all events");
     }

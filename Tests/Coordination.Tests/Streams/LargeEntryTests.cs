@@ -20,46 +20,23 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task Consumer_reads_ahead_a_few_megabytes(bool ordered)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var (stream, text) = ($"large:{ordered}", new string('x', Size));
-        var topic = new StreamTopic<Said>(stream, "said", 1, SaidJson.Default.Said);
+        var (stream, text) = ($"{{large:{ordered}}}", new string('x', Size));
+        var topic = new TestTopic<Said>(stream, events => events.OrderingKey = ordered ? _ => "one" : null);
         for (var i = 0; i < Entries; i++)
         {
-            await client.Producer.AppendAsync(topic, new Said(text, i));
+            await client.PublishAsync(topic, new Said(text, i));
         }
         var (handled, most) = (0, 0L);
-        var options = new ConsumerGroupOptions<Said> { Group = "g", MaxConcurrency = 1, OrderBy = ordered ? _ => "one" : null };
+        var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = 1 };
 
         await using var group = new RunningGroup<Said>(client, topic, options, async (_, _) =>
         {
             most = Math.Max(most, await client.Database.PendingAsync(stream, "g"));
             Interlocked.Increment(ref handled);
-            return HandlerResult.Handled;
         });
         await Eventually.TrueAsync(() => Volatile.Read(ref handled) == Entries, "all events are handled");
 
         Assert.InRange(most * Size, 1, Most);
-    }
-
-    [Fact]
-    public async Task StreamTail_reads_a_few_megabytes_at_a_time()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        for (var i = 0; i < Entries; i++)
-        {
-            await client.Database.StreamAddAsync("large:tail", "data", new byte[Size]);
-        }
-        using var bound = new CancellationTokenSource(Eventually.DefaultBound);
-        var read = 0;
-        await foreach (var batch in new StreamTail(client.Deployment, "large:tail").ReadAsync(bound.Token))
-        {
-            Assert.InRange(batch.Entries.Count * (long)Size, 0, Most);
-            read += batch.Entries.Count;
-            if (batch.IsCaughtUp)
-            {
-                break;
-            }
-        }
-        Assert.Equal(Entries, read);
     }
 
     [Fact]

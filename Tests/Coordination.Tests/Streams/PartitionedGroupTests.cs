@@ -17,7 +17,6 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await using var writer = client.CreateWriter();
         var topic = Numbered.Topic("history", 8);
         var appended = -1;
         using var enough = new CancellationTokenSource();
@@ -25,7 +24,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         {
             for (var next = 0; !enough.IsCancellationRequested; next += 20)
             {
-                await client.Producer.AppendAsync(topic, Enumerable.Range(next, 20).Select(n => new Numbered(n)));
+                await client.PublishAsync(topic, Enumerable.Range(next, 20).Select(n => new Numbered(n)));
                 Volatile.Write(ref appended, next + 19);
                 await Task.Delay(20, CancellationToken.None);
                 // Slows down the producer if the group falls too far behind, as can happen on a busy machine.
@@ -54,32 +53,20 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         await enough.CancelAsync();
         await appending;
 
-        await Eventually.HoldsAsync(async () =>
-        {
-            for (var digit = 0; digit < Digits; digit++)
-            {
-                Assert.Equal(Appended(digit), await EffectsAsync(digit));
-            }
-        }, "each event took effect exactly once, in order for each key");
+        await Eventually.HoldsAsync(
+            () => client.AssertProgressAsync(topic, appended + 1), "each event took effect exactly once, in order for each key");
         await second.DisposeAsync();
-        Assert.All(first.Received.Concat(second.Received), m => Assert.Equal(m.Topic.Key, topic.Partition($"{m.Value.Number % 10}").Key));
+        Assert.All(first.Received.Concat(second.Received), m => Assert.Equal(m.Context.Stream, topic.KeyOf($"{m.Value.Number % 10}")));
 
         ServiceProcess Start() => PuppetProcess.Start("partitions", [own.ConnectionString, "history", "8", "1500"]);
 
-        RunningGroup<Numbered> Run() => new(client, topic, Options(),
-            new RecordingHandler(new Inbox(writer, Microsoft.Extensions.Options.Options.Create(new InboxOptions()))).HandleAsync);
-
-        IEnumerable<int> Appended(int digit)
-            => Enumerable.Range(0, (Volatile.Read(ref appended) / Digits) + 1).Select(i => (Digits * i) + digit);
-
-        async Task<int[]> EffectsAsync(int digit)
-            => [.. (await client.Database.ListRangeAsync(RecordingHandler.ListOf(topic, digit))).Select(v => (int)v)];
+        RunningGroup<Numbered> Run()
+            => new(client, topic, Options(), (message, token) => Progress.AdvanceAsync(client.StoreOf(topic), message.Value, token));
 
         async Task<int> LowestEffectAsync()
         {
-            var last = await Task.WhenAll(Enumerable.Range(0, Digits).Select(
-                digit => client.Database.ListGetByIndexAsync(RecordingHandler.ListOf(topic, digit), -1)));
-            return last.Min(value => (int?)value ?? -1);
+            var all = await Task.WhenAll(Enumerable.Range(0, Digits).Select(digit => client.StoreOf(topic).GetAsync<Progress>($"{digit}")));
+            return all.Min(progress => Digits * (progress?.Count ?? 0)) - 1;
         }
 
         // Waits until, for every key, an event that was appended after this call has taken effect.
@@ -112,7 +99,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
 
         async Task HandledAsync(int round)
         {
-            await client.Producer.AppendAsync(topic, Enumerable.Range(round * Digits, Digits).Select(n => new Numbered(n)));
+            await client.PublishAsync(topic, Enumerable.Range(round * Digits, Digits).Select(n => new Numbered(n)));
             await Eventually.TrueAsync(() => group.Received.Count >= (round + 1) * Digits, "all events in this round are handled");
         }
 
@@ -150,15 +137,16 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
             {
                 var begin = number;
                 number += 10 * Digits;
-                await client.Producer.AppendAsync(topic, Enumerable.Range(begin, number - begin).Select(n => new Numbered(n)));
-                foreach (var partition in topic.AllPartitions)
+                await client.PublishAsync(topic, Enumerable.Range(begin, number - begin).Select(n => new Numbered(n)));
+                foreach (var key in topic.Keys)
                 {
                     // Appends an event to every partition, because some partitions have no key.
-                    await client.Producer.AppendAsync(partition, new Numbered(begin));
+                    await client.Database.StreamAddAsync(key, topic.Encode(new Numbered(begin), $"{key} {begin}"));
                 }
-                await Eventually.TrueAsync(async () => await PartitionedTopicTests.PendingAsync(client, topic) == 0
-                    && await LagAsync(client, topic) == 0, "all events are handled");
-                var owners = groups.Select(g => g.Received.Where(m => m.Value.Number >= begin).Select(m => m.Topic.Key).Distinct().Count());
+                await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0
+                    && await client.GroupsOf(topic).DescribeAsync(topic.Name, "g") is { Lag: 0 }, "all events are handled");
+                var owners =
+                    groups.Select(g => g.Received.Where(m => m.Value.Number >= begin).Select(m => m.Context.Stream).Distinct().Count());
                 Assert.Equal(shares, owners.Order());
             }, $"the consumers own {string.Join(", ", shares)} partitions", TimeSpan.FromSeconds(60));
     }
@@ -180,9 +168,8 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
                 cancelled.TrySetResult();
                 cancellationToken.ThrowIfCancellationRequested();
             }
-            return HandlerResult.Handled;
         });
-        await client.Producer.AppendAsync(topic, [new Numbered(3), new Numbered(13), new Numbered(23)]);
+        await client.PublishAsync(topic, [new Numbered(3), new Numbered(13), new Numbered(23)]);
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler has received the first event");
 
         var key = StreamKeys.PartitionLockOf("robbed", "g", topic.Partitions!.TagOf("3"));
@@ -192,50 +179,48 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         Assert.Single(group.Received);
         await Eventually.TrueAsync(() => group.Received.Count == 4, "the consumer owns the partition again and handles the entry");
         Assert.Equal([3, 3, 13, 23], group.Received.Select(m => m.Value.Number));
-        await Eventually.TrueAsync(async () => await PartitionedTopicTests.PendingAsync(client, topic) == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0, "no event is pending");
     }
 
     [Fact]
     public async Task What_a_former_owner_does_late_has_no_effect()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var writer = client.CreateWriter();
-        var inbox = new Inbox(writer, Microsoft.Extensions.Options.Options.Create(new InboxOptions()));
-        var countOnce = RedisScript.Load<PartitionedGroupTests>("count-once");
-        var topic = Numbered.Topic("late", 1 + 1);
+        var topic = Numbered.Topic("late", 2);
         var refused = new ConcurrentQueue<Exception>();
-        await using var group = new RunningGroup<Numbered>(client, topic, Options(), async (message, cancellationToken) =>
+        await using var group = new RunningGroup<Numbered>(client, topic, Options(), async (message, _) =>
         {
+            // Both changes simulate that the next owner has already started, and that this consumer does not know about it.
+            if (message is { DeliveryCount: 1, Value.Number: 2 })
+            {
+                await client.Database.HashIncrementAsync(StreamKeys.FenceOf(message.Context.Stream, "g"), "fence");
+                return;
+            }
             if (message.DeliveryCount == 1)
             {
-                // Simulates that the next owner has already started and this consumer does not know about it.
-                await client.Database.HashSetAsync(message.FenceKey, "fence", message.FencingToken + 1);
-                if (message.Value.Number == 2)
-                {
-                    return HandlerResult.Handled;
-                }
+                await client.Database.StringSetAsync(
+                    StreamKeys.PartitionLockOf("late", "g", topic.Partitions!.TagOf("1")), "somebody-else:1", TimeSpan.FromSeconds(1));
             }
             try
             {
-                await inbox.CommitAsync(message, countOnce, [$"{message.Topic.Key}:count"], [1], [], cancellationToken: cancellationToken);
+                await Progress.AdvanceAsync(client.StoreOf(topic), message.Value, CancellationToken.None);
             }
             catch (LeaseLostException e)
             {
                 refused.Enqueue(e);
                 throw;
             }
-            return HandlerResult.Acknowledged;
         });
-        await client.Producer.AppendAsync(topic, new Numbered(1));
+        await client.PublishAsync(topic, new Numbered(1));
         await Eventually.TrueAsync(() => group.Received.Count(m => m.Value.Number == 1) == 2, "the event is delivered again to the new owner");
         Assert.Single(refused);
-        await Eventually.TrueAsync(async () => await PartitionedTopicTests.PendingAsync(client, topic) == 0, "the event is acknowledged");
-        Assert.Equal(1, (int)await client.Database.StringGetAsync($"{topic.Partition("1").Key}:count"));
+        await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0, "the event is acknowledged");
+        Assert.Equal(new Progress(1), await client.StoreOf(topic).GetAsync<Progress>("1"));
 
         // Here, the acknowledgement that the consumer itself sends is rejected.
-        await client.Producer.AppendAsync(topic, new Numbered(2));
+        await client.PublishAsync(topic, new Numbered(2));
         await Eventually.TrueAsync(() => group.Received.Count(m => m.Value.Number == 2) == 2, "the event is delivered again after its acknowledgement was rejected");
-        await Eventually.TrueAsync(async () => await PartitionedTopicTests.PendingAsync(client, topic) == 0, "the event is acknowledged");
+        await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0, "the event is acknowledged");
     }
 
     [Fact]
@@ -243,10 +228,10 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("estate", 2);
-        var partition = topic.Partition("5");
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, 300).Select(n => new Numbered((10 * n) + 5)));
-        await client.Database.ReadWithoutAcknowledgingAsync(partition.Key, "g", "dead", 130);
-        await client.Database.ReadWithoutAcknowledgingAsync(partition.Key, "g", "dead-too", 20);
+        var key = topic.KeyOf("5");
+        await client.PublishAsync(topic, Enumerable.Range(0, 300).Select(n => new Numbered((10 * n) + 5)));
+        await client.Database.ReadWithoutAcknowledgingAsync(key, "g", "dead", 130);
+        await client.Database.ReadWithoutAcknowledgingAsync(key, "g", "dead-too", 20);
 
         var options = Options();
         options.MinIdle = TimeSpan.FromMinutes(10);
@@ -268,9 +253,8 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         var old = new RunningGroup<Numbered>(client, topic, options, async (_, _) =>
         {
             await gate.Task;
-            return HandlerResult.Handled;
         });
-        await client.Producer.AppendAsync(topic, [new Numbered(4), new Numbered(14), new Numbered(24)]);
+        await client.PublishAsync(topic, [new Numbered(4), new Numbered(14), new Numbered(24)]);
         await Eventually.TrueAsync(() => old.Received.Count == 1, "the handler has received the first event");
         await using var next = new RunningGroup<Numbered>(client, topic, Options());
         await old.StopAsync();
@@ -304,43 +288,12 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
             most = Math.Max(most, now);
             await Task.Delay(1, CancellationToken.None);
             Interlocked.Decrement(ref running);
-            return HandlerResult.Handled;
         });
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, 200).Select(n => new Numbered(n)));
+        await client.PublishAsync(topic, Enumerable.Range(0, 200).Select(n => new Numbered(n)));
 
-        await Eventually.TrueAsync(async () => group.Received.Count == 200 && await LengthAsync(client, topic) == 0,
+        await Eventually.TrueAsync(async () => group.Received.Count == 200 && await client.LengthAsync(topic) == 0,
             "all events are handled and trimmed");
         Assert.Equal(2, most);
-    }
-
-    [Fact]
-    public async Task Dead_letters_are_listed_over_the_partitions_and_requeued_into_their_own()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("dead", 4);
-        var letters = new DeadLetters(client.Deployment);
-        var healed = false;
-        var options = Options();
-        options.MaxDeliveries = 1;
-        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) => Volatile.Read(ref healed)
-            ? Task.FromResult(HandlerResult.Handled) : throw new InvalidOperationException("not yet"));
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, 30).Select(n => new Numbered(n)));
-        await Eventually.TrueAsync(async () => (await ListAsync()).Count == 30, "all events are dead letters");
-
-        var listed = await ListAsync();
-        Assert.Equal(Enumerable.Range(0, 30), listed.Select(l => int.Parse(l.Fields["number"], null)).Order());
-        Assert.All(listed, l => Assert.Equal(topic.Partition(l.Fields["number"][^1..]).Key, l.Stream));
-
-        Volatile.Write(ref healed, true);
-        Assert.NotNull(await letters.RequeueAsync(listed[0].Stream, listed[0].Id));
-        var requeued = await Task.WhenAll(topic.AllPartitions.Select(p => letters.RequeueAsync(p.Key, new DeadLetterFilter())));
-        Assert.Equal(29, requeued.Sum(batch => batch.Count));
-        await Eventually.TrueAsync(() => group.Received.Count == 60, "all events are delivered again");
-        Assert.All(group.Received, m => Assert.Equal(topic.Partition($"{m.Value.Number % 10}").Key, m.Topic.Key));
-        Assert.Empty(await ListAsync());
-
-        async Task<List<DeadLetter>> ListAsync()
-            => [.. (await Task.WhenAll(topic.AllPartitions.Select(p => letters.ListAsync(p.Key)))).SelectMany(page => page.Items)];
     }
 
     [Fact]
@@ -348,51 +301,31 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("known", 4);
-        var groups = new StreamGroups(client.Deployment);
-        Assert.Null(await groups.DescribeAsync(topic, "g"));
-        Assert.Empty(await groups.NamesAsync(topic));
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, 600).Select(n => new Numbered(n)));
-        foreach (var partition in topic.AllPartitions)
-        {
-            Assert.True(await groups.CreateAsync(partition.Key, "g", StartPosition.Beginning));
-        }
-        await client.Database.ReadWithoutAcknowledgingAsync(topic.Partition("1").Key, "g", "c", 3);
-        Assert.Contains("g", await groups.NamesAsync(topic));
-        var status = (await groups.DescribeAsync(topic, "g"))!;
-        Assert.Equal((597L, 3L, 1L, 0L), (status.Lag, status.Pending, status.Consumers, status.DeadLetters));
+        var groups = client.GroupsOf(topic);
+        Assert.Null(await groups.DescribeAsync("known", "g"));
+        Assert.Empty(await groups.ListAsync());
+
+        await client.PublishAsync(topic, Enumerable.Range(0, 600).Select(n => new Numbered(n)));
+        Assert.True(await groups.CreateAsync("known", "g", StartPosition.Beginning));
+        await client.Database.ReadWithoutAcknowledgingAsync(topic.KeyOf("1"), "g", "c", 3);
+
+        var status = Assert.Single(await groups.ListAsync());
+        Assert.Equal(new("known", "g", 597, 3, status.OldestPendingAge, 1, 0, status.SilentFor), status);
         Assert.NotNull(status.OldestPendingAge);
+        await Assert.ThrowsAsync<PartitionException>(() => client.Groups.DescribeAsync("known", "g"));
 
         await using (var group = new RunningGroup<Numbered>(client, topic, Options()))
         {
-            await Eventually.TrueAsync(async () => await groups.DescribeAsync(topic, "g") is { Lag: 0, Pending: 0 }, "all events are handled");
+            await Eventually.TrueAsync(async () => await groups.DescribeAsync("known", "g") is { Lag: 0, Pending: 0 }, "all events are handled");
         }
         var trimmer = new StreamTrimmer(client.Deployment);
-        var removed = (await Task.WhenAll(topic.AllPartitions.Select(p => trimmer.TrimAsync(p.Key, TimeSpan.Zero)))).Sum();
+        var removed = (await Task.WhenAll(topic.Keys.Select(key => trimmer.TrimAsync(key, TimeSpan.Zero)))).Sum();
         Assert.InRange(removed, 1, 600);
-        Assert.Equal(600 - removed, await LengthAsync(client, topic));
+        Assert.Equal(600 - removed, await client.LengthAsync(topic));
+        Assert.True(await groups.DeleteAsync("known", "g"));
+        Assert.Empty(await groups.ListAsync());
     }
 
-    [Fact]
-    public void A_single_partition_has_no_group_of_its_own()
-    {
-        var part = Numbered.Topic("refused", 2).Partition(1);
-        Assert.Throws<ArgumentException>("topic", () => new ConsumerGroup<Numbered>(
-            new RedisDeployment(() => throw new InvalidOperationException(), () => new()), part, Options(), new Nothing(),
-            TimeProvider.System, Microsoft.Extensions.Logging.Abstractions.NullLogger<ConsumerGroup<Numbered>>.Instance));
-    }
-
-    private static ConsumerGroupOptions<Numbered> Options()
+    private static ConsumerGroupOptions Options()
         => new() { Group = "g", MinIdle = TimeSpan.FromSeconds(5), RetryDelay = TimeSpan.FromMilliseconds(50) };
-
-    private static async Task<long> LengthAsync(TestClient client, StreamTopic<Numbered> topic)
-        => (await Task.WhenAll(topic.AllPartitions.Select(p => client.Database.StreamLengthAsync(p.Key)))).Sum();
-
-    private static async Task<long?> LagAsync(TestClient client, StreamTopic<Numbered> topic)
-        => (await new StreamGroups(client.Deployment).DescribeAsync(topic, "g"))?.Lag;
-
-    private sealed class Nothing : IStreamHandler<Numbered>
-    {
-        public Task<HandlerResult> HandleAsync(StreamMessage<Numbered> message, CancellationToken cancellationToken)
-            => Task.FromResult(HandlerResult.Handled);
-    }
 }

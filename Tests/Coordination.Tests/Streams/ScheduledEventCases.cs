@@ -6,8 +6,6 @@ namespace AspireRedis.Coordination.Tests.Streams;
 
 public abstract class ScheduledEventCases(IRedisFixture redis)
 {
-    private static readonly RedisScript s_scheduleWithState = RedisScript.Load<ScheduledEventCases>("schedule-with-state");
-
     [Fact]
     public async Task Event_arrives_once_in_each_group_and_not_before_its_time()
     {
@@ -20,7 +18,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
 
         // The events are due in reverse order.
         await Task.WhenAll(Enumerable.Range(0, 20).Select(
-            n => client.Producer.ScheduleAsync(topic, new Numbered(n), start.AddMilliseconds(1000 - (50 * n)), $"event-{n}")));
+            n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), start.AddMilliseconds(1000 - (50 * n)), $"event-{n}")));
 
         await Eventually.TrueAsync(() => other.Received.Count == 20 && first.Received.Count + second.Received.Count == 20, "all events arrive");
         Assert.Equal(Enumerable.Range(0, 20), other.Received.Numbers());
@@ -40,26 +38,25 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{changed}");
         // These events are due immediately, but stay scheduled until the test starts a consumer.
-        await client.Producer.ScheduleAsync(topic, new Numbered(1), TimeSpan.Zero, "replaced");
-        await client.Producer.ScheduleAsync(topic, new Numbered(2), TimeSpan.Zero, "cancelled");
-        await client.Producer.ScheduleAsync(topic, new Numbered(3), TimeSpan.FromHours(1), "earlier");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.Zero, "replaced");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(2), TimeSpan.Zero, "cancelled");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromHours(1), "earlier");
 
-        await client.Producer.ScheduleAsync(topic, new Numbered(4), TimeSpan.FromHours(1), "replaced");
-        await client.Producer.ScheduleAsync(topic, new Numbered(5), TimeSpan.Zero, "earlier");
-        Assert.True(await client.Producer.CancelScheduledAsync(topic, "cancelled"));
-        Assert.False(await client.Producer.CancelScheduledAsync(topic, "cancelled"));
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(4), TimeSpan.FromHours(1), "replaced");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(5), TimeSpan.Zero, "earlier");
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
 
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
         await Eventually.TrueAsync(() => group.Received.Count > 0, "the earlier event arrives");
-        await client.Producer.ScheduleAsync(topic, new Numbered(6), TimeSpan.Zero, "last");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(6), TimeSpan.Zero, "last");
         await Eventually.TrueAsync(() => group.Received.Count > 1, "the last event arrives");
-        Assert.Equal([("earlier", 5), ("last", 6)], group.Received.Select(m => (m.EventId, m.Value.Number)));
-        Assert.False(await client.Producer.CancelScheduledAsync(topic, "last"));
-        Assert.True(await client.Producer.CancelScheduledAsync(topic, "replaced"));
+        Assert.Equal([5, 6], group.Received.Select(m => m.Value.Number));
+        Assert.Equal(["numbered:replaced"], await client.Database.SortedSetRangeByRankAsync("{changed}:schedule"));
     }
 
     [Fact]
-    public async Task Event_is_scheduled_only_if_the_script_changes_the_state()
+    public async Task Event_is_scheduled_only_if_its_transaction_commits()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{state}");
@@ -67,12 +64,14 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
 
         foreach (var number in new[] { 1, 2 })
         {
-            using var scheduled = client.Producer.PrepareSchedule(topic, new Numbered(number), TimeSpan.FromMilliseconds(1), $"event-{number}");
-            Assert.Equal(number == 1, (bool)await client.Deployment.EvaluateAsync(
-                s_scheduleWithState, ["{state}:order", .. scheduled.Keys], ["placed", .. scheduled.Arguments]));
+            await Record.ExceptionAsync(() => client.StoreOf(topic).WriteAsync(tx =>
+            {
+                tx.Schedule(new Numbered(number), TimeSpan.FromMilliseconds(1));
+                ArgumentOutOfRangeException.ThrowIfEqual(number, 2);
+            }));
         }
 
-        await client.Producer.ScheduleAsync(topic, new Numbered(3), TimeSpan.FromMilliseconds(2), "event-3");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromMilliseconds(2), "event-3");
         await Eventually.TrueAsync(() => group.Received.Any(m => m.Value.Number == 3), "the last event arrives");
         Assert.Equal([1, 3], group.Received.Numbers());
     }
@@ -84,14 +83,14 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         var topic = Numbered.Topic("scheduled-parts", 5);
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3) });
 
-        await Task.WhenAll(Enumerable.Range(0, 20).Select(n => client.Producer.ScheduleAsync(
-            topic, new Numbered(n), n < 10 ? TimeSpan.FromMilliseconds(n) : TimeSpan.FromHours(1), $"event-{n}")));
-        // The first call searches all partitions. The second call searches only the given partition.
-        Assert.True(await client.Producer.CancelScheduledAsync(topic, "event-11"));
-        Assert.True(await client.Producer.CancelScheduledAsync(topic.Partition("2"), "event-12"));
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(n => client.EventsOf(topic).ScheduleAsync(
+            new Numbered(n), n < 10 ? TimeSpan.FromMilliseconds(n) : TimeSpan.FromHours(1), $"{n % 10}/{n}")));
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("1/11");
+        Assert.Null(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("1")}:schedule", "numbered:1/11"));
+        Assert.NotNull(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("2")}:schedule", "numbered:2/12"));
 
         await Eventually.TrueAsync(() => group.Received.Count == 10, "the events that are due arrive", TimeSpan.FromSeconds(60));
         Assert.Equal(Enumerable.Range(0, 10), group.Received.Numbers());
-        Assert.All(group.Received, m => Assert.Equal(topic.Partition($"{m.Value.Number}").Key, m.Topic.Key));
+        Assert.All(group.Received, m => Assert.Equal(topic.KeyOf($"{m.Value.Number}"), m.Context.Stream));
     }
 }

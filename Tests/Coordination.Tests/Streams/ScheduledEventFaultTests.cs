@@ -10,16 +10,16 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
 {
     /// <summary>Disconnects the consumer before one of its commands. The consumer needs three scripts to publish all events.</summary>
     [Theory]
-    [InlineData(3)]
     [InlineData(4)]
     [InlineData(5)]
     [InlineData(6)]
+    [InlineData(7)]
     public async Task Each_event_arrives_once_if_the_appending_consumer_dies(int commands)
     {
-        var topic = Numbered.Topic($"dying-{commands}");
+        var topic = Numbered.Topic($"{{dying-{commands}}}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Task.WhenAll(Enumerable.Range(0, 250).Select(
-            n => client.Producer.ScheduleAsync(topic, new Numbered(n), TimeSpan.Zero, $"event-{n}")));
+            n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), TimeSpan.Zero, $"event-{n}")));
         await using var proxy = new CrashProxy(redis.ConnectionString, topic.Key);
         proxy.Arm(commands);
         await using var dying = await TestClient.ConnectAsync(proxy.ConnectionString);
@@ -34,28 +34,18 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     }
 
     [Fact]
-    public async Task Producer_without_the_partitions_of_the_topic_is_refused()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.ScheduleAsync(Numbered.Topic("divided", 5), new Numbered(1), TimeSpan.FromHours(1), "event-1");
-
-        await Assert.ThrowsAsync<StreamPartitionsException>(
-            () => client.Producer.ScheduleAsync(Numbered.Topic("divided"), new Numbered(2), TimeSpan.Zero, "event-2"));
-    }
-
-    [Fact]
     public async Task Message_wakes_a_consumer_for_an_earlier_event_and_an_idle_one_polls_every_five_seconds()
     {
         // The consumer's clock is stopped, so it never polls on its own.
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
         await using var consumer = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("woken");
-        await client.Producer.ScheduleAsync(topic, new Numbered(0), TimeSpan.FromHours(1), "later");
+        var topic = Numbered.Topic("{woken}");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(0), TimeSpan.FromHours(1), "later");
         await using var group = new RunningGroup<Numbered>(consumer, topic, new() { Group = "g" });
         for (var number = 1; number <= 5; number++)
         {
-            await client.Producer.ScheduleAsync(topic, new Numbered(number), TimeSpan.Zero, $"event-{number}");
+            await client.EventsOf(topic).ScheduleAsync(new Numbered(number), TimeSpan.Zero, $"event-{number}");
             await Eventually.TrueAsync(() => group.Received.Count == number, $"event {number} arrives");
         }
 

@@ -1,4 +1,3 @@
-using System.Text.Json.Serialization;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Testing;
 
@@ -12,15 +11,14 @@ public sealed class SchemaVersionTests(RedisFixture redis) : IClassFixture<Redis
     public async Task A_journal_of_several_versions_is_read_by_today_s_topic()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(First("journal"), new Named("Ada Lovelace"));
-        await client.Producer.AppendAsync(Second("journal"), new NamedParts("Alan", "Turing"));
-        await client.Producer.AppendAsync(Third("journal"), new NamedList(["Grace", "Hopper"]));
+        await client.PublishAsync(First("{journal}"), new Named("Ada Lovelace"));
+        await client.PublishAsync(Second("{journal}"), new NamedParts("Alan", "Turing"));
+        await client.PublishAsync(Third("{journal}"), new NamedList(["Grace", "Hopper"]));
 
-        var events = RecordedEvent.From(await client.Database.StreamRangeAsync("journal"));
+        var entries = await client.Database.StreamRangeAsync("{journal}");
 
-        Assert.Equal(s_all, events.Select(e => e.TryDecode(Third("elsewhere"), out var value) ? string.Join(' ', value.Parts)
-            : null));
-        var newer = Assert.Throws<StreamDecodeException>(() => events[2].TryDecode(Second("journal"), out _));
+        Assert.Equal(s_all, entries.Select(entry => string.Join(' ', Third("{journal}").Decode(entry.Values).Parts)));
+        var newer = Assert.Throws<StreamDecodeException>(() => Second("{journal}").Decode(entries[2].Values));
         Assert.True(newer.IsNewerVersion);
     }
 
@@ -29,36 +27,36 @@ public sealed class SchemaVersionTests(RedisFixture redis) : IClassFixture<Redis
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // With MaxDeliveries = 1, the events would become dead letters if deliveries to the older instance counted.
-        await using var older = new RunningGroup<Named>(client, First("rolling"),
+        await using var older = new RunningGroup<Named>(client, First("{rolling}"),
             new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(3) });
-        await client.Producer.AppendAsync(Second("rolling"), Enumerable.Range(0, 20).Select(n => new NamedParts("Alan", $"{n}")));
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("rolling", "g") == 20,
+        await client.PublishAsync(Second("{rolling}"), Enumerable.Range(0, 20).Select(n => new NamedParts("Alan", $"{n}")));
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{rolling}", "g") == 20,
             "the older instance has read the events");
         Assert.Empty(older.Received);
 
-        await using var newer = new RunningGroup<NamedParts>(client, Second("rolling"),
+        await using var newer = new RunningGroup<NamedParts>(client, Second("{rolling}"),
             new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(3) });
-        await client.Producer.AppendAsync(First("rolling"), Enumerable.Range(20, 20).Select(n => new Named($"Alan {n}")));
+        await client.PublishAsync(First("{rolling}"), Enumerable.Range(20, 20).Select(n => new Named($"Alan {n}")));
 
         await Eventually.TrueAsync(() => older.Received.Count + newer.Received.Count == 40, "all events are handled");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("rolling", "g") == 0, "no event is pending");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{rolling}", "g") == 0, "no event is pending");
         Assert.Equal(Enumerable.Range(0, 40), older.Received.Select(m => m.Value.Name["Alan ".Length..])
             .Concat(newer.Received.Select(m => m.Value.Last)).Select(int.Parse).Order());
-        Assert.False(await client.Database.KeyExistsAsync("rolling:dead"));
+        Assert.False(await client.Database.KeyExistsAsync("{rolling}:dead"));
     }
 
     [Fact]
     public async Task A_newer_version_that_nobody_comes_to_know_goes_to_the_dead_letters_after_a_while()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(Second("unknown"), new NamedParts("Alan", "Turing"));
-        await using var older = new RunningGroup<Named>(client, First("unknown"),
+        await client.PublishAsync(Second("{unknown}"), new NamedParts("Alan", "Turing"));
+        await using var older = new RunningGroup<Named>(client, First("{unknown}"),
             new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1), NewerVersionsWait = TimeSpan.FromSeconds(5) });
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("unknown", "g") == 1, "the event is postponed");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{unknown}", "g") == 1, "the event is postponed");
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("unknown:dead"), "the event is a dead letter");
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{unknown}:dead"), "the event is a dead letter");
 
-        var letter = (await client.Database.StreamRangeAsync("unknown:dead")).Single();
+        var letter = (await client.Database.StreamRangeAsync("{unknown}:dead")).Single();
         Assert.Contains("unknown schema version '2'", letter.Fields()["dead_reason"], StringComparison.Ordinal);
         var waited = long.Parse(((string)letter.Id!).Split('-')[0]) - long.Parse(letter.Fields()["dead_entry_id"].Split('-')[0]);
         Assert.True(waited >= 4900, $"after {waited} ms");
@@ -68,36 +66,37 @@ public sealed class SchemaVersionTests(RedisFixture redis) : IClassFixture<Redis
     public async Task What_cannot_be_upcast_goes_to_the_dead_letters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(First("incurable"), new Named("Plato"));
-        await using var group = new RunningGroup<NamedParts>(client, Second("incurable"),
+        await client.PublishAsync(First("{incurable}"), new Named("Plato"));
+        await using var group = new RunningGroup<NamedParts>(client, Second("{incurable}"),
             new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("incurable:dead"), "the event is a dead letter");
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{incurable}:dead"), "the event is a dead letter");
 
-        Assert.Contains("version 1", (await client.Database.StreamRangeAsync("incurable:dead")).Single().Fields()["dead_reason"],
+        Assert.Contains("version 1", (await client.Database.StreamRangeAsync("{incurable}:dead")).Single().Fields()["dead_reason"],
             StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_topic_refuses_versions_that_are_not_earlier_ones_of_its_event()
+    public void Conversions_must_be_of_earlier_and_different_versions()
     {
-        var second = new StreamTopic<NamedParts>("k", "named", 2, SchemaJson.Default.NamedParts);
-        Assert.Throws<ArgumentException>(() => second.Upcasting(new StreamTopic<Named>("k", "named", 2, SchemaJson.Default.Named),
-            v => new("", v.Name)));
-        Assert.Throws<ArgumentException>(() => second.Upcasting(new StreamTopic<Named>("k", "other", 1, SchemaJson.Default.Named),
-            v => new("", v.Name)));
-        Assert.Throws<ArgumentException>(() => Second("k").Upcasting(First("k"), v => new("", v.Name)));
+        Assert.Throws<InvalidOperationException>(() => Second("k").With(events => events.Upcast<Named>(2, v => new("", v.Name))));
+        Assert.Throws<ArgumentException>(() => Second("k").With(events => events.Upcast<Named>(1, v => new("", v.Name))));
     }
 
-    private static StreamTopic<Named> First(string key) => new(key, "named", 1, SchemaJson.Default.Named);
+    private static TestTopic<Named> First(string name) => new(name);
 
-    private static StreamTopic<NamedParts> Second(string key)
-        => new StreamTopic<NamedParts>(key, "named", 2, SchemaJson.Default.NamedParts)
-            .Upcasting(First(key), v => v.Name.Split(' ') is [var first, var last] ? new(first, last)
-            : throw new FormatException("one name"));
+    private static TestTopic<NamedParts> Second(string name) => new(name, events =>
+    {
+        (events.Name, events.Version) = ("named", 2);
+        events.Upcast<Named>(1, v => v.Name.Split(' ') is [var first, var last] ? new(first, last) : throw new FormatException("one name"));
+    });
 
-    private static StreamTopic<NamedList> Third(string key)
-        => new StreamTopic<NamedList>(key, "named", 3, SchemaJson.Default.NamedList).Upcasting(Second(key), v => new([v.First, v.Last]));
+    private static TestTopic<NamedList> Third(string name) => new(name, events =>
+    {
+        (events.Name, events.Version) = ("named", 3);
+        events.Upcast<Named>(1, v => new(v.Name.Split(' ')));
+        events.Upcast<NamedParts>(2, v => new([v.First, v.Last]));
+    });
 }
 
 public sealed record Named(string Name);
@@ -105,8 +104,3 @@ public sealed record Named(string Name);
 public sealed record NamedParts(string First, string Last);
 
 public sealed record NamedList(IReadOnlyList<string> Parts);
-
-[JsonSerializable(typeof(Named))]
-[JsonSerializable(typeof(NamedParts))]
-[JsonSerializable(typeof(NamedList))]
-public sealed partial class SchemaJson : JsonSerializerContext;

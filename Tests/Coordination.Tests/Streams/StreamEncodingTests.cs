@@ -40,9 +40,10 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     public async Task An_event_of_every_kind_of_property_comes_back_as_it_was()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = EverythingJson.Topic("round-trip");
+        var topic = EverythingJson.Topic("{round-trip}");
         var before = DateTimeOffset.UtcNow;
-        var entryId = await client.Producer.AppendAsync(topic, s_event, "event-1");
+        await client.PublishAsync(topic, s_event, "event-1");
+        var entryId = (string)(await client.Database.StreamRangeAsync(topic.Key)).Single().Id!;
         await using var group = new RunningGroup<Everything>(client, topic, new() { Group = "g" });
 
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
@@ -50,18 +51,18 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
         var message = group.Received.Single();
         // Compares the JSON, because lists and dictionaries compare by reference.
         Assert.Equal(JsonSerializer.Serialize(s_event), JsonSerializer.Serialize(message.Value));
-        Assert.Equal((topic, "g", entryId, "event-1", 1), (message.Topic, message.Group, message.EntryId, message.EventId,
-            message.DeliveryCount));
-        Assert.InRange(message.OccurredAt, before, DateTimeOffset.UtcNow);
+        Assert.Equal((topic.Key, "g", entryId, "event-1", 1),
+            (message.Context.Stream, message.Context.Group, message.EntryId, message.EventId, message.DeliveryCount));
+        Assert.InRange(message.Context.OccurredAt, before, DateTimeOffset.UtcNow);
     }
 
     [Fact]
     public async Task Fields_can_be_read_without_the_library()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.Producer.AppendAsync(EverythingJson.Topic("readable"), s_event, "event-1");
+        await client.PublishAsync(EverythingJson.Topic("{readable}"), s_event, "event-1");
 
-        var fields = (await client.Database.StreamRangeAsync("readable")).Single().Fields();
+        var fields = (await client.Database.StreamRangeAsync("{readable}")).Single().Fields();
 
         Assert.Equal("event-1", fields["event_id"]);
         Assert.Equal("everything", fields["event_type"]);
@@ -86,8 +87,8 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     public async Task An_entry_added_by_hand_needs_only_the_schema_version()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var topic = Numbered.Topic("by-hand");
-        await client.Database.StreamAddAsync("by-hand", [new("schema_version", 1), new("number", 7), new("unknown", "x")],
+        var topic = Numbered.Topic("{by-hand}");
+        await client.Database.StreamAddAsync("{by-hand}", [new("schema_version", 1), new("number", 7), new("unknown", "x")],
             "1767225600000-5");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
 
@@ -95,29 +96,43 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
 
         var message = group.Received.Single();
         Assert.Equal(7, message.Value.Number);
-        Assert.Equal("by-hand:1767225600000-5", message.EventId);
-        Assert.Equal(new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero), message.OccurredAt);
+        Assert.Equal("{by-hand}:1767225600000-5", message.EventId);
+        Assert.Equal(new DateTimeOffset(2026, 1, 1, 0, 0, 0, TimeSpan.Zero), message.Context.OccurredAt);
     }
 
     [Fact]
-    public void Events_get_ids_of_their_own_that_sort_by_time()
+    public async Task Events_of_a_transaction_keep_their_order_and_get_ids_that_sort_by_time()
     {
-        var producer = new StreamProducer(new(() => throw new InvalidOperationException(), () => throw new InvalidOperationException()),
-            TimeProvider.System);
-        using var one = producer.PrepareAppend(Numbered.Topic("ids"), new Numbered(1));
-        using var other = producer.PrepareAppend(Numbered.Topic("ids"), new Numbered(1));
-        Assert.NotEqual(one.EventId, other.EventId);
-        Assert.Equal(7, Guid.Parse(one.EventId).Version);
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+        await client.AppendNumbersAsync("{batch}", 0, 3000);
+
+        var entries = await client.Database.StreamRangeAsync("{batch}");
+        Assert.Equal(Enumerable.Range(0, 3000), entries.Select(e => (int)e["number"]));
+        Assert.Equal(3000, entries.Select(e => Guid.Parse(e["event_id"].ToString())).Distinct().Count(id => id.Version == 7));
     }
 
     [Fact]
-    public void A_topic_refuses_what_it_cannot_store()
+    public async Task Too_many_events_an_empty_id_and_an_endless_delay_are_rejected()
     {
-        Assert.Throws<ArgumentException>(() => new StreamTopic<Clashing>("k", "e", 1, EverythingJson.Default.Clashing));
-        Assert.Throws<ArgumentException>(() => new StreamTopic<Everything>(" ", "e", 1, EverythingJson.Default.Everything));
-        Assert.Throws<ArgumentException>(() => new StreamTopic<Everything>("k", "", 1, EverythingJson.Default.Everything));
-        Assert.Throws<ArgumentOutOfRangeException>(() => new StreamTopic<Everything>("k", "e", 0, EverythingJson.Default.Everything));
-        Assert.Throws<ArgumentNullException>(() => new StreamTopic<Everything>("k", "e", 1, null!));
-        Assert.Throws<ArgumentException>(() => new StreamTopic<List<int>>("k", "e", 1, EverythingJson.Default.ListInt32));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{rejected}");
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => client.AppendNumbersAsync(topic.Name, 0, 10_001));
+        await Assert.ThrowsAsync<ArgumentException>("eventId", () => client.PublishAsync(topic, new Numbered(1), eventId: ""));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(
+            "delay", () => client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.MaxValue));
+
+        Assert.False(await client.Database.KeyExistsAsync(topic.Key));
+    }
+
+    [Fact]
+    public void Event_types_that_cannot_be_stored_are_refused()
+    {
+        Assert.Throws<ArgumentException>(() => new TestTopic<Clashing>("k", json: EverythingJson.Default.Options));
+        Assert.Throws<ArgumentException>(() => new TestTopic<List<int>>("k", events => events.Name = "e"));
+        Assert.Throws<InvalidOperationException>(() => new TestTopic<Everything>(" "));
+        Assert.Throws<InvalidOperationException>(() => new TestTopic<Everything>("k", events => events.Name = ""));
+        Assert.Throws<InvalidOperationException>(() => new TestTopic<Everything>("k", events => events.Version = 0));
     }
 }

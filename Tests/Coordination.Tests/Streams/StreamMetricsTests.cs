@@ -2,7 +2,7 @@ using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 
@@ -11,13 +11,13 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
     [Fact]
     public async Task What_a_group_does_is_counted_and_where_it_stands_is_shown()
     {
-        using var metrics = new StreamMeasurements("measured");
+        using var metrics = new StreamMeasurements("{measured}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("measured", 0, 10);
-        await client.Database.ReadWithoutAcknowledgingAsync("measured", "g", "dead", 2);
-        await client.Database.StreamAddAsync("measured", "a", "b");
+        await client.AppendNumbersAsync("{measured}", 0, 10);
+        await client.Database.ReadWithoutAcknowledgingAsync("{measured}", "g", "dead", 2);
+        await client.Database.StreamAddAsync("{measured}", "a", "b");
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("measured"),
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{measured}"),
             new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3), RetryDelay = TimeSpan.FromMilliseconds(10) }, async (message, _) =>
             {
                 if (message.Value.Number == 5 && message.DeliveryCount == 1)
@@ -28,7 +28,6 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
                 {
                     await gate.Task;
                 }
-                return HandlerResult.Handled;
             });
 
         await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 9, "nine events are handled");
@@ -50,30 +49,26 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Whoever_monitors_a_stream_shows_the_lag_of_a_group_whose_only_consumer_has_stopped()
+    public async Task Publisher_shows_the_lag_of_a_group_whose_only_consumer_has_stopped()
     {
-        using var metrics = new StreamMeasurements("abandoned");
+        using var metrics = new StreamMeasurements("{abandoned}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using (var group = new RunningGroup<Numbered>(client, Numbered.Topic("abandoned"), new() { Group = "g" }))
+        await using (var group = new RunningGroup<Numbered>(client, Numbered.Topic("{abandoned}"), new() { Group = "g" }))
         {
-            await client.AppendNumbersAsync("abandoned", 0, 1);
+            await client.AppendNumbersAsync("{abandoned}", 0, 1);
             await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer handles events");
         }
         Assert.Null(metrics.Last("redis.stream.lag"));
-        var services = new ServiceCollection().AddLogging().AddSingleton(TimeProvider.System).AddSingleton(client.Deployment)
-            .AddSingleton<StreamGroups>().AddStreamMonitor(Numbered.Topic("abandoned"))
-            .AddStreamMonitor(Numbered.Topic("no-such-stream"));
-        await using var provider = services.BuildServiceProvider();
-        var monitors = provider.GetServices<IHostedService>().ToList();
-        await Task.WhenAll(monitors.Select(m => m.StartAsync(default)));
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var publisher = await TestHost.StartAsync(redis.ConnectionString,
+            app => app.ConfigureEvent<Numbered>(Numbered.Topic("{abandoned}").Configure).Services.AddSingleton<TimeProvider>(clock));
 
-        await client.AppendNumbersAsync("abandoned", 1, 60);
+        await Task.WhenAll(Enumerable.Range(1, 60).Select(n => publisher.Events.PublishAsync(new Numbered(n))));
 
-        await Eventually.TrueAsync(() => metrics.Last("redis.stream.lag") == 60, "the lag is reported");
+        await SampledAsync(clock, () => metrics.Last("redis.stream.lag") == 60, "the lag is reported");
         Assert.Equal(0, metrics.Last("redis.stream.pending"));
-        await new StreamGroups(client.Deployment).DeleteAsync("abandoned", "g");
-        await Eventually.TrueAsync(() => metrics.Last("redis.stream.lag") is null, "a deleted group is no longer reported");
-        await Task.WhenAll(monitors.Select(m => m.StopAsync(default)));
+        await client.Groups.DeleteAsync("{abandoned}", "g");
+        await SampledAsync(clock, () => metrics.Last("redis.stream.lag") is null, "a deleted group is no longer reported");
     }
 
     [Fact]
@@ -82,10 +77,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         using var metrics = new StreamMeasurements("divided");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("divided", 2);
-        var services = new ServiceCollection().AddLogging().AddSingleton(TimeProvider.System).AddSingleton(client.Deployment)
-            .AddSingleton<StreamGroups>().AddStreamMonitor(topic);
-        await using var provider = services.BuildServiceProvider();
-        await client.Producer.AppendAsync(topic, Enumerable.Range(0, 40).Select(n => new Numbered(n)));
+        await client.PublishAsync(topic, Enumerable.Range(0, 40).Select(n => new Numbered(n)));
         await using (var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1) }))
         {
             await Eventually.TrueAsync(() => metrics.Sum("redis.stream.handled", "handled") == 40, "all events are handled");
@@ -96,48 +88,53 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         }
         Assert.Equal(0, metrics.Sum("redis.stream.partitions"));
         Assert.Null(metrics.Last("redis.stream.lag", "0"));
-        var monitors = provider.GetServices<IHostedService>().ToList();
-        await Task.WhenAll(monitors.Select(m => m.StartAsync(default)));
-
-        await client.Producer.AppendAsync(topic.Partition(1), [new Numbered(1), new Numbered(2), new Numbered(3)]);
-
-        await Eventually.TrueAsync(() => metrics.Last("redis.stream.lag", "1") == 3 && metrics.Last("redis.stream.lag", "0") == 0,
-            "the monitor reports both values");
-        await Task.WhenAll(monitors.Select(m => m.StopAsync(default)));
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var publisher = await TestHost.StartAsync(
+            redis.ConnectionString, app => app.ConfigureEvent<Numbered>(topic.Configure).Services.AddSingleton<TimeProvider>(clock));
+        var number = Enumerable.Range(0, 10).First(digit => topic.Partitions!.NumberOf($"{digit}") == 1);
+        await Task.WhenAll(Enumerable.Repeat(new Numbered(number), 3).Select(numbered => publisher.Events.PublishAsync(numbered)));
+        await SampledAsync(clock, () => metrics.Last("redis.stream.lag", "1") == 3 && metrics.Last("redis.stream.lag", "0") == 0,
+            "the publisher reports both values");
     }
 
     [Fact]
     public async Task A_lag_that_the_server_does_not_know_is_unknown_and_not_zero()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var groups = new StreamGroups(client.Deployment);
-        await client.AppendNumbersAsync("lagging", 0, 110);
-        Assert.Null(await groups.DescribeAsync("lagging", "g"));
-        Assert.Null(await groups.DescribeAsync("no-such-stream", "g"));
-        await client.Database.ReadWithoutAcknowledgingAsync("lagging", "g", "c", 3);
-        var status = await groups.DescribeAsync("lagging", "g");
+        var groups = client.Groups;
+        await client.AppendNumbersAsync("{lagging}", 0, 110);
+        Assert.Null(await groups.DescribeAsync("{lagging}", "g"));
+        Assert.Null(await groups.DescribeAsync("{no-such-stream}", "g"));
+        await client.Database.ReadWithoutAcknowledgingAsync("{lagging}", "g", "c", 3);
+        var status = await groups.DescribeAsync("{lagging}", "g");
         Assert.Equal((107L, 3L, 1L, 0L), (status!.Lag, status.Pending, status.Consumers, status.DeadLetters));
         Assert.InRange(status.OldestPendingAge!.Value, TimeSpan.Zero, TimeSpan.FromMinutes(1));
 
         // Deletes an unread entry, so that the server can no longer compute the lag.
-        await client.Database.StreamDeleteAsync("lagging", [(await client.Database.StreamRangeAsync("lagging"))[6].Id]);
+        await client.Database.StreamDeleteAsync("{lagging}", [(await client.Database.StreamRangeAsync("{lagging}"))[6].Id]);
 
-        Assert.Null((await groups.DescribeAsync("lagging", "g"))!.Lag);
+        Assert.Null((await groups.DescribeAsync("{lagging}", "g"))!.Lag);
     }
 
     [Fact]
     public async Task A_small_lag_is_counted_whatever_the_server_says()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var groups = new StreamGroups(client.Deployment);
-        await client.AppendNumbersAsync("miscounted", 0, 10);
-        await groups.CreateAsync("miscounted", "g", StartPosition.Beginning);
-        var last = (await client.Database.StreamRangeAsync("miscounted"))[^1].Id;
-        await client.Database.ExecuteAsync("XGROUP", "SETID", "miscounted", "g", last, "ENTRIESREAD", 3);
-        Assert.Equal(7, (await client.Database.StreamGroupInfoAsync("miscounted"))[0].Lag);
+        var groups = client.Groups;
+        await client.AppendNumbersAsync("{miscounted}", 0, 10);
+        await groups.CreateAsync("{miscounted}", "g", StartPosition.Beginning);
+        var last = (await client.Database.StreamRangeAsync("{miscounted}"))[^1].Id;
+        await client.Database.ExecuteAsync("XGROUP", "SETID", "{miscounted}", "g", last, "ENTRIESREAD", 3);
+        Assert.Equal(7, (await client.Database.StreamGroupInfoAsync("{miscounted}"))[0].Lag);
 
-        Assert.Equal(0, (await groups.DescribeAsync("miscounted", "g"))!.Lag);
-        await client.AppendNumbersAsync("miscounted", 10, 1);
-        Assert.Equal(1, (await groups.DescribeAsync("miscounted", "g"))!.Lag);
+        Assert.Equal(0, (await groups.DescribeAsync("{miscounted}", "g"))!.Lag);
+        await client.AppendNumbersAsync("{miscounted}", 10, 1);
+        Assert.Equal(1, (await groups.DescribeAsync("{miscounted}", "g"))!.Lag);
     }
+
+    private static Task SampledAsync(FakeTimeProvider clock, Func<bool> condition, string what) => Eventually.TrueAsync(() =>
+    {
+        clock.Advance(TimeSpan.FromSeconds(5));
+        return condition();
+    }, what);
 }

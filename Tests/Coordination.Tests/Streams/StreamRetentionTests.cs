@@ -1,6 +1,8 @@
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;
@@ -15,10 +17,10 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var trimmer = new StreamTrimmer(client.Deployment);
-        await client.AppendNumbersAsync("unread", 0, 1000);
+        await client.AppendNumbersAsync("{unread}", 0, 1000);
 
-        Assert.Equal(0, await trimmer.TrimAsync("unread", TimeSpan.FromHours(1)));
-        await Eventually.TrueAsync(async () => await trimmer.TrimAsync("unread", TimeSpan.Zero) > 0, "entries are removed");
+        Assert.Equal(0, await trimmer.TrimAsync("{unread}", TimeSpan.FromHours(1)));
+        await Eventually.TrueAsync(async () => await trimmer.TrimAsync("{unread}", TimeSpan.Zero) > 0, "entries are removed");
     }
 
     [Fact]
@@ -26,60 +28,57 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var trimmer = new StreamTrimmer(client.Deployment);
-        var ids = await client.Producer.AppendAsync(Numbered.Topic("trim"), Enumerable.Range(0, 2000).Select(n => new Numbered(n)));
+        await client.AppendNumbersAsync("{trim}", 0, 2000);
+        var ids = await IdsAsync(client, "{trim}");
 
         // The group "slow" has acknowledged its first 500 events. The group "quick" has acknowledged all but one of the 2000 events.
-        await client.Database.ReadWithoutAcknowledgingAsync("trim", "slow", "c", 500);
-        await client.Database.StreamAcknowledgeAsync("trim", "slow", [.. ids.Take(500).Select(id => (RedisValue)id)]);
-        await client.Database.ReadWithoutAcknowledgingAsync("trim", "quick", "c", 2000);
-        await client.Database.StreamAcknowledgeAsync("trim", "quick", [.. ids.Where((_, i) => i != 300).Select(id => (RedisValue)id)]);
-        Assert.Equal(0, await trimmer.TrimAsync("trim", TimeSpan.FromHours(1)));
+        await client.Database.ReadWithoutAcknowledgingAsync("{trim}", "slow", "c", 500);
+        await client.Database.StreamAcknowledgeAsync("{trim}", "slow", [.. ids.Take(500).Select(id => (RedisValue)id)]);
+        await client.Database.ReadWithoutAcknowledgingAsync("{trim}", "quick", "c", 2000);
+        await client.Database.StreamAcknowledgeAsync("{trim}", "quick", [.. ids.Where((_, i) => i != 300).Select(id => (RedisValue)id)]);
+        Assert.Equal(0, await trimmer.TrimAsync("{trim}", TimeSpan.FromHours(1)));
 
-        Assert.InRange(await trimmer.TrimAsync("trim", TimeSpan.Zero), 300 - Block, 300);
-        Assert.Contains(ids[300], await IdsAsync(client, "trim"));
+        Assert.InRange(await trimmer.TrimAsync("{trim}", TimeSpan.Zero), 300 - Block, 300);
+        Assert.Contains(ids[300], await IdsAsync(client, "{trim}"));
 
-        await client.Database.StreamAcknowledgeAsync("trim", "quick", ids[300]);
-        await trimmer.TrimAsync("trim", TimeSpan.Zero);
-        var left = await IdsAsync(client, "trim");
+        await client.Database.StreamAcknowledgeAsync("{trim}", "quick", ids[300]);
+        await trimmer.TrimAsync("{trim}", TimeSpan.Zero);
+        var left = await IdsAsync(client, "{trim}");
         Assert.InRange(left.Count, 1500, 1500 + Block);
         Assert.Equal(ids.Skip(500), left.Skip(left.Count - 1500));
 
         // A new group that starts at the beginning also prevents trimming.
-        await new StreamGroups(client.Deployment).CreateAsync("trim", "new", StartPosition.Beginning);
-        await client.Database.ReadWithoutAcknowledgingAsync("trim", "slow", "c", 1500);
-        await client.Database.StreamAcknowledgeAsync("trim", "slow", [.. ids.Skip(500).Select(id => (RedisValue)id)]);
-        Assert.Equal(0, await trimmer.TrimAsync("trim", TimeSpan.Zero));
+        await client.Groups.CreateAsync("{trim}", "new", StartPosition.Beginning);
+        await client.Database.ReadWithoutAcknowledgingAsync("{trim}", "slow", "c", 1500);
+        await client.Database.StreamAcknowledgeAsync("{trim}", "slow", [.. ids.Skip(500).Select(id => (RedisValue)id)]);
+        Assert.Equal(0, await trimmer.TrimAsync("{trim}", TimeSpan.Zero));
     }
 
     [Fact]
-    public async Task Dead_letters_go_by_their_age_unless_somebody_holds_them()
+    public async Task Host_removes_old_events_and_dead_letters_only_from_streams_that_it_owns()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var letters = new DeadLetters(client.Deployment);
         var hourAgo = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
-        // Adds more than a page of old dead letters, a new one, and an entry that is not a dead letter. One in ten of the old dead letters
-        // is still marked as held.
-        for (var i = 0; i < DeadLetters.MaxPage + 50; i++)
+        foreach (var key in (string[])["{foreign}", "{aged}", "{aged}:dead"])
         {
-            _ = client.Database.StreamAddAsync("aged:dead", LetterOf(i), $"{hourAgo}-{i}");
+            await Task.WhenAll(Enumerable.Range(0, 250).Select(i => client.Database.StreamAddAsync(key, "a", "b", $"{hourAgo}-{i}")));
+            await client.Database.StreamAddAsync(key, "a", "new");
         }
-        await client.Database.StreamAddAsync("aged:dead", "not", "ours", $"{hourAgo}-9999");
-        await client.Database.StreamAddAsync("aged:dead", LetterOf(-1));
-        var held = (DeadLetters.MaxPage + 50) / 10;
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
 
-        Assert.Equal(0, await letters.RemoveOlderAsync("aged", TimeSpan.FromHours(2)));
-        Assert.Equal(DeadLetters.MaxPage + 50 - held, await letters.RemoveOlderAsync("aged", TimeSpan.FromMinutes(30),
-            (letter, _) => ValueTask.FromResult(letter.Deliveries % 10 != 0)));
-        Assert.Equal(held + 2, await client.Database.StreamLengthAsync("aged:dead"));
-        Assert.Equal(held, await letters.RemoveOlderAsync("aged", TimeSpan.FromMinutes(30)));
-        Assert.Equal(2, await client.Database.StreamLengthAsync("aged:dead"));
-        Assert.Equal(0, await letters.RemoveOlderAsync("aged", TimeSpan.MaxValue));
+        await using var host = await TestHost.StartAsync(redis.ConnectionString, app => app
+            .Configure(options => options.StreamRetentionPeriod = TimeSpan.FromMinutes(30))
+            .ConfigureEvent<Named>(events => events.Stream = "{foreign}")
+            .ConfigureEvent<Numbered>(events => (events.Stream, events.DeadLetterRetentionPeriod) = ("{aged}", TimeSpan.FromMinutes(30)))
+            .Services.AddSingleton<TimeProvider>(clock));
 
-        static NameValueEntry[] LetterOf(int number) =>
-        [
-            new("dead_group", "g"), new("dead_entry_id", "1-1"), new("dead_reason", "as if"), new("dead_deliveries", number),
-            new("dead_at_ms", 1), new("event_id", "x"),
-        ];
+        await Eventually.TrueAsync(async () =>
+        {
+            clock.Advance(TimeSpan.FromMinutes(1));
+            return await client.Database.StreamLengthAsync("{aged}:dead") == 1;
+        }, "only the new dead letter is left");
+        Assert.InRange(await client.Database.StreamLengthAsync("{aged}"), 1, Block);
+        Assert.Equal(251, await client.Database.StreamLengthAsync("{foreign}"));
     }
 
     [Fact]
@@ -87,60 +86,60 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var trimmer = new StreamTrimmer(client.Deployment);
-        await using var one = new RunningGroup<Numbered>(client, Numbered.Topic("busy-trim"),
+        await using var one = new RunningGroup<Numbered>(client, Numbered.Topic("{busy-trim}"),
             new() { Group = "one", RetryDelay = TimeSpan.FromMilliseconds(5), MaxDeliveries = 100 }, FailSometimesAsync);
-        await using var two = new RunningGroup<Numbered>(client, Numbered.Topic("busy-trim"), new() { Group = "two" });
+        await using var two = new RunningGroup<Numbered>(client, Numbered.Topic("{busy-trim}"), new() { Group = "two" });
         // Waits for both groups. Before a group exists, trimming may remove events that the group needs.
         await Eventually.TrueAsync(
-            async () => await client.Database.KeyExistsAsync("busy-trim")
-            && (await client.Database.StreamGroupInfoAsync("busy-trim")).Length == 2, "both groups exist");
+            async () => await client.Database.KeyExistsAsync("{busy-trim}")
+            && (await client.Database.StreamGroupInfoAsync("{busy-trim}")).Length == 2, "both groups exist");
         long removed = 0;
         for (var round = 0; round < 10; round++)
         {
-            await client.Producer.AppendAsync(Numbered.Topic("busy-trim"), Enumerable.Range(200 * round, 200).Select(n => new Numbered(n)));
-            removed += await trimmer.TrimAsync("busy-trim", TimeSpan.Zero);
+            await client.PublishAsync(Numbered.Topic("{busy-trim}"), Enumerable.Range(200 * round, 200).Select(n => new Numbered(n)));
+            removed += await trimmer.TrimAsync("{busy-trim}", TimeSpan.Zero);
         }
 
         await Eventually.TrueAsync(() => two.Received.Count == 2000, "one group has handled all events");
-        await Eventually.TrueAsync(async () => (await client.Database.StreamGroupInfoAsync("busy-trim"))
+        await Eventually.TrueAsync(async () => (await client.Database.StreamGroupInfoAsync("{busy-trim}"))
             .All(g => g.PendingMessageCount == 0), "no event is pending");
-        removed += await trimmer.TrimAsync("busy-trim", TimeSpan.Zero);
+        removed += await trimmer.TrimAsync("{busy-trim}", TimeSpan.Zero);
         Assert.Equal(Enumerable.Range(0, 2000), one.Received.Where(m => m.DeliveryCount == (m.Value.Number % 10 == 0 ? 2 : 1)).Numbers());
         Assert.InRange(removed, 2000 - Block - 1, 2000);
 
-        static Task<HandlerResult> FailSometimesAsync(StreamMessage<Numbered> message, CancellationToken cancellationToken)
+        static Task FailSometimesAsync(Delivered<Numbered> message, CancellationToken cancellationToken)
             => message.Value.Number % 10 == 0 && message.DeliveryCount == 1
                 ? throw new InvalidOperationException("the first time")
-                : Task.FromResult(HandlerResult.Handled);
+                : Task.CompletedTask;
     }
 
     [Fact]
     public async Task A_new_group_replays_from_a_time_or_an_entry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var groups = new StreamGroups(client.Deployment);
+        var groups = client.Groups;
         for (var i = 0; i < 10; i++)
         {
-            await client.Database.StreamAddAsync("replay", [new("schema_version", 1), new("number", i)], $"{1_000_000 + (i / 2)}-{i % 2}");
+            await client.Database.StreamAddAsync("{replay}", [new("schema_version", 1), new("number", i)], $"{1_000_000 + (i / 2)}-{i % 2}");
         }
-        Assert.True(await groups.CreateAsync("replay", "from-time", StartPosition.At(DateTimeOffset.FromUnixTimeMilliseconds(1_000_002))));
-        Assert.True(await groups.CreateAsync("replay", "from-id", StartPosition.From("1000003-1")));
-        Assert.True(await groups.CreateAsync("replay", "after-id", StartPosition.After("1000003-1")));
-        Assert.True(await groups.CreateAsync("replay", "end", StartPosition.End));
-        Assert.False(await groups.CreateAsync("replay", "from-id", StartPosition.Beginning));
+        Assert.True(await groups.CreateAsync("{replay}", "from-time", StartPosition.At(DateTimeOffset.FromUnixTimeMilliseconds(1_000_002))));
+        Assert.True(await groups.CreateAsync("{replay}", "from-id", StartPosition.From("1000003-1")));
+        Assert.True(await groups.CreateAsync("{replay}", "after-id", StartPosition.After("1000003-1")));
+        Assert.True(await groups.CreateAsync("{replay}", "end", StartPosition.End));
+        Assert.False(await groups.CreateAsync("{replay}", "from-id", StartPosition.Beginning));
 
         await AssertReplayedAsync("from-time", 4, 5, 6, 7, 8, 9);
         await AssertReplayedAsync("from-id", 7, 8, 9);
         await AssertReplayedAsync("after-id", 8, 9);
         await AssertReplayedAsync("end");
-        Assert.True(await groups.DeleteAsync("replay", "from-id"));
-        Assert.False(await groups.DeleteAsync("replay", "from-id"));
+        Assert.True(await groups.DeleteAsync("{replay}", "from-id"));
+        Assert.False(await groups.DeleteAsync("{replay}", "from-id"));
         Assert.False(await groups.DeleteAsync("no-such-stream", "from-id"));
 
         async Task AssertReplayedAsync(string name, params int[] numbers)
         {
-            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("replay"), new() { Group = name });
-            await Eventually.TrueAsync(async () => await groups.DescribeAsync("replay", name) is { Pending: 0, Lag: null or 0 }
+            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{replay}"), new() { Group = name });
+            await Eventually.TrueAsync(async () => await groups.DescribeAsync("{replay}", name) is { Pending: 0, Lag: null or 0 }
                 && group.Received.Count >= numbers.Length, "the group has handled all events");
             Assert.Equal(numbers, group.Received.Numbers());
         }
@@ -150,12 +149,12 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     public async Task The_options_say_where_a_new_group_starts()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await client.AppendNumbersAsync("late", 0, 5);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("late"),
+        await client.AppendNumbersAsync("{late}", 0, 5);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{late}"),
             new() { Group = "g", StartAt = StartPosition.End });
-        await Eventually.TrueAsync(async () => (await client.Database.StreamGroupInfoAsync("late")).Length == 1, "the group exists");
+        await Eventually.TrueAsync(async () => (await client.Database.StreamGroupInfoAsync("{late}")).Length == 1, "the group exists");
 
-        await client.AppendNumbersAsync("late", 5, 5);
+        await client.AppendNumbersAsync("{late}", 5, 5);
 
         await Eventually.TrueAsync(() => group.Received.Count >= 5, "the new events are handled");
         Assert.Equal([5, 6, 7, 8, 9], group.Received.Numbers());
@@ -165,20 +164,20 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     public async Task A_stream_can_be_a_queue_whose_entries_go_when_every_group_has_handled_them()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var groups = new StreamGroups(client.Deployment);
-        await groups.CreateAsync("queue", "slow", StartPosition.Beginning);
-        await client.Producer.AppendAsync(Numbered.Topic("queue"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
-        await using var quick = new RunningGroup<Numbered>(client, Numbered.Topic("queue"),
+        var groups = client.Groups;
+        await groups.CreateAsync("{queue}", "slow", StartPosition.Beginning);
+        await client.PublishAsync(Numbered.Topic("{queue}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
+        await using var quick = new RunningGroup<Numbered>(client, Numbered.Topic("{queue}"),
             new() { Group = "quick", DeleteHandled = true });
-        await Eventually.TrueAsync(async () => quick.Received.Count == 200 && await client.Database.PendingAsync("queue", "quick") == 0,
+        await Eventually.TrueAsync(async () => quick.Received.Count == 200 && await client.Database.PendingAsync("{queue}", "quick") == 0,
             "one group has handled all events");
-        Assert.Equal(200, await client.Database.StreamLengthAsync("queue"));
+        Assert.Equal(200, await client.Database.StreamLengthAsync("{queue}"));
 
-        await using var slow = new RunningGroup<Numbered>(client, Numbered.Topic("queue"), new() { Group = "slow", DeleteHandled = true });
+        await using var slow = new RunningGroup<Numbered>(client, Numbered.Topic("{queue}"), new() { Group = "slow", DeleteHandled = true });
 
-        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("queue") == 0, "all entries are deleted");
+        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{queue}") == 0, "all entries are deleted");
         Assert.Equal(Enumerable.Range(0, 200), slow.Received.Numbers());
-        Assert.Equal(0, await client.Database.PendingAsync("queue", "slow"));
+        Assert.Equal(0, await client.Database.PendingAsync("{queue}", "slow"));
     }
 
     [Theory]

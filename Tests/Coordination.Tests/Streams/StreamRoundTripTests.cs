@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
+using AspireRedis.Coordination.Tests.Support;
 using FsCheck;
 using FsCheck.Fluent;
 using StackExchange.Redis;
@@ -57,9 +58,9 @@ public sealed class StreamRoundTripTests
     [Fact]
     public void Readable_fields_are_enough_where_they_tell_the_value()
     {
-        Assert.DoesNotContain("event_json", Fields(new StreamTopic<Line>("k", "line", 1, EverythingJson.Default.Line),
+        Assert.DoesNotContain("event_json", Fields(Topic(EverythingJson.Default.Line),
             new Line("xyz123", 2, 49.90m)).Keys);
-        var fields = Fields(new StreamTopic<Line>("k", "line", 1, EverythingJson.Default.Line), new Line("xyz123", 2, null));
+        var fields = Fields(Topic(EverythingJson.Default.Line), new Line("xyz123", 2, null));
         // The additional JSON contains only the values that plain fields cannot represent.
         Assert.Equal(("""{"price":null}""", "xyz123", "2"), (fields["event_json"], fields["sku"], fields["quantity"]));
     }
@@ -68,9 +69,7 @@ public sealed class StreamRoundTripTests
     public void Entries_of_earlier_versions_are_read_from_their_readable_fields()
     {
         var entry = new StreamEntry("1-1", [new("event_type", "line"), new("schema_version", 1), new("sku", "xyz123"), new("quantity", 2)]);
-        Assert.True(RecordedEvent.From([entry]).Single().TryDecode(new StreamTopic<Line>("k", "line", 1, EverythingJson.Default.Line),
-            out var line));
-        Assert.Equal(new Line("xyz123", 2, null), line);
+        Assert.Equal(new Line("xyz123", 2, null), Topic(EverythingJson.Default.Line).Decode(entry.Values));
     }
 
     private static Gen<Odd> Odds()
@@ -114,24 +113,24 @@ public sealed class StreamRoundTripTests
     private static bool Equal<T>(T value, JsonTypeInfo<T> json)
         where T : class
     {
-        var topic = new StreamTopic<T>("k", "odd", 1, json);
+        var topic = Topic(json);
         var entry = new StreamEntry("1-1",
             [.. Fields(topic, value).Select(f => new NameValueEntry(f.Key, System.Text.Encoding.UTF8.GetBytes(f.Value)))]);
-        var recorded = RecordedEvent.From([entry]).Single();
         var text = JsonSerializer.Serialize(value, json);
-        return recorded.TryDecode(topic, out var read)
-            && recorded.EventId == "own-id"
-            && JsonSerializer.Serialize(read, json) == JsonSerializer.Serialize(JsonSerializer.Deserialize(text, json)!, json);
+        return entry["event_id"] == "own-id"
+            && JsonSerializer.Serialize(topic.Decode(entry.Values), json)
+            == JsonSerializer.Serialize(JsonSerializer.Deserialize(text, json)!, json);
     }
 
+    private static TestTopic<T> Topic<T>(JsonTypeInfo<T> json)
+        where T : class
+        => new("k", events => events.Name = "odd", json.Options);
+
     /// <summary>Returns the fields of the entry, and checks that their names are unique.</summary>
-    private static Dictionary<string, string> Fields<T>(StreamTopic<T> topic, T value)
+    private static Dictionary<string, string> Fields<T>(TestTopic<T> topic, T value)
         where T : class
     {
-        var producer = new StreamProducer(new(() => throw new NotSupportedException(), () => throw new NotSupportedException()),
-            TimeProvider.System);
-        using var append = producer.PrepareAppend(topic, value, "own-id");
-        var fields = append.Fields.Chunk(2).Select(f => new KeyValuePair<string, string>(f[0]!, f[1]!)).ToList();
+        var fields = topic.Encode(value, "own-id").Select(f => new KeyValuePair<string, string>(f.Name!, f.Value!)).ToList();
         Assert.Equal(fields.Count, fields.DistinctBy(f => f.Key).Count());
         return fields.ToDictionary();
     }

@@ -1,33 +1,41 @@
 using System.Collections.Concurrent;
+using AspireRedis.Coordination.Streams.Consuming;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
-/// <summary>Runs one consumer in a group, and records the events that its handler receives.</summary>
-internal sealed class RunningGroup<T> : IStreamHandler<T>, IAsyncDisposable
+/// <summary>Runs one consumer of a group without a host, and records the events that its handler receives.</summary>
+internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
     where T : class
 {
     private static readonly TimeSpan s_stopBound = TimeSpan.FromSeconds(60);
 
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Func<StreamMessage<T>, CancellationToken, Task<HandlerResult>> _handle;
-    private readonly ConcurrentQueue<StreamMessage<T>> _received = new();
+    private readonly Func<Delivered<T>, CancellationToken, Task>? _handle;
+    private readonly ConcurrentQueue<Delivered<T>> _received = new();
 
     public RunningGroup(
-        TestClient client, StreamTopic<T> topic, ConsumerGroupOptions<T> options,
-        Func<StreamMessage<T>, CancellationToken, Task<HandlerResult>>? handle = null, DurableWriter? writer = null)
+        TestClient client, TestTopic<T> topic, ConsumerGroupOptions options, Func<Delivered<T>, CancellationToken, Task>? handle = null,
+        DurableWriter? writer = null)
     {
-        _handle = handle ?? ((_, _) => Task.FromResult(HandlerResult.Handled));
-        Completion = client.CreateGroup(topic, options, this, writer).RunAsync(_stopping.Token);
+        options.Validate();
+        _handle = handle;
+        var scopes = new ServiceCollection().AddSingleton(this).BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
+        Completion = new ConsumerGroup(
+            client.Deployment, topic.Type.Stream, [EventRoute.To<T, RunningGroup<T>>(topic.Type, scopes)], options,
+            writer ?? client.Writer, client.Defaults, client.Clock, NullLogger.Instance).RunAsync(_stopping.Token);
     }
 
-    public IReadOnlyCollection<StreamMessage<T>> Received => _received;
+    public IReadOnlyCollection<Delivered<T>> Received => _received;
 
     public Task Completion { get; }
 
-    public Task<HandlerResult> HandleAsync(StreamMessage<T> message, CancellationToken cancellationToken)
+    public Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
     {
-        _received.Enqueue(message);
-        return _handle(message, cancellationToken);
+        var delivered = new Delivered<T>(message, context);
+        _received.Enqueue(delivered);
+        return _handle?.Invoke(delivered, cancellationToken) ?? Task.CompletedTask;
     }
 
     /// <summary>Tells the consumer to stop. <see cref="Completion"/> completes when the consumer has stopped.</summary>
@@ -39,4 +47,14 @@ internal sealed class RunningGroup<T> : IStreamHandler<T>, IAsyncDisposable
         await Completion.WaitAsync(s_stopBound);
         _stopping.Dispose();
     }
+}
+
+/// <summary>The arguments of one call of a handler.</summary>
+internal sealed record Delivered<T>(T Value, EventContext Context)
+{
+    public long DeliveryCount => Context.DeliveryCount;
+
+    public string EventId => Context.EventId;
+
+    public string EntryId => Context.EntryId;
 }

@@ -55,6 +55,9 @@ internal sealed class Telemetry : IDisposable
     /// <summary>Returns the spans of a trace, except those for single commands.</summary>
     public List<Activity> OperationsOf(Activity root) => SpansOf(root).FindAll(s => s.GetTagItem("db.operation.name") is null);
 
+    /// <summary>Reads the gauges, as an exporter does.</summary>
+    public void Observe() => _meters.RecordObservableInstruments();
+
     public void Dispose()
     {
         _meters.Dispose();

@@ -1,6 +1,9 @@
 using System.Globalization;
+using System.Text.Json;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination.RateLimiting;
+using AspireRedis.Puppet.Holding;
+using AspireRedis.Puppet.StreamWorkers;
 using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -15,19 +18,20 @@ internal sealed class TestClient : IAsyncDisposable
     // On a busy machine, a command or a connection can take longer than the default timeout of 5 s.
     private const int PatientTimeout = 15_000;
 
-    private readonly TimeProvider _clock;
+    private readonly RedisStorage _storage;
 
-    private TestClient(RedisDeployment deployment, TimeProvider clock)
+    public TestClient(RedisDeployment deployment, TimeProvider clock)
     {
-        _clock = clock;
+        Clock = clock;
         Deployment = deployment;
+        Defaults = new DefaultDurability(Deployment, Durability.Memory);
         Leases = new RedisLeaseProvider(Deployment, clock, NullLogger<RedisLeaseProvider>.Instance);
         Writer = CreateWriter();
         Commands = CreateCommands(Writer);
         SharedLeases = new SharedLeaseProvider(Deployment, clock, NullLogger<SharedLeaseProvider>.Instance);
         Semaphores = new SemaphoreProvider(Deployment, clock, NullLogger<SemaphoreProvider>.Instance);
         Limiters = new RedisRateLimiters(Deployment, clock);
-        Producer = new StreamProducer(Deployment, clock);
+        _storage = new RedisStorage(Deployment, Writer, Defaults);
     }
 
     public IConnectionMultiplexer Connection => Deployment.Connection;
@@ -51,7 +55,15 @@ internal sealed class TestClient : IAsyncDisposable
 
     public RedisRateLimiters Limiters { get; }
 
-    public StreamProducer Producer { get; }
+    public TimeProvider Clock { get; }
+
+    public DefaultDurability Defaults { get; }
+
+    /// <summary>Gets the consumer groups of streams without partitions.</summary>
+    public IConsumerGroups Groups => GroupsOf(new TestTopic<Numbered>(null));
+
+    /// <summary>Gets the dead letters of streams without partitions.</summary>
+    public IDeadLetters DeadLetters => DeadLettersOf(new TestTopic<Numbered>(null));
 
     /// <summary>Connects to a single server, a Sentinel deployment or a cluster, depending on the connection string.</summary>
     public static async Task<TestClient> ConnectAsync(
@@ -89,12 +101,37 @@ internal sealed class TestClient : IAsyncDisposable
         => new(Deployment, Options.Create(options ?? new() { AcknowledgeTimeout = Eventually.DefaultBound }));
 
     public IRedisCommands CreateCommands(DurableWriter writer)
-        => new RedisCommands(Deployment, writer, new DefaultDurability(Deployment, Durability.Memory), Leases);
+        => new RedisCommands(Deployment, writer, Defaults, Leases);
 
-    public ConsumerGroup<T> CreateGroup<T>(
-        StreamTopic<T> topic, ConsumerGroupOptions<T> options, IStreamHandler<T> handler, DurableWriter? writer = null)
+    public IConsumerGroups GroupsOf(TestTopic<Numbered> topic) => new RedisConsumerGroups(Deployment, topic.Types);
+
+    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types);
+
+    /// <summary>Returns a store for the events of a topic, and for <see cref="Progress"/> records in its partitions.</summary>
+    public IRedisStore StoreOf<T>(TestTopic<T> topic)
         where T : class
-        => new(Deployment, topic, options, handler, _clock, NullLogger<ConsumerGroup<T>>.Instance, writer);
+    {
+        var progress = new RecordOptions();
+        Progress.Configure(progress, topic.Name, topic.Partitions);
+        var json = JsonSerializerOptions.Web;
+        return new RedisStore(
+            _storage, Leases, new RecordTypes(new Dictionary<Type, RecordOptions> { [typeof(Progress)] = progress }, json),
+            topic.Types, new ChannelTypes(new Dictionary<Type, ChannelOptions>(), json), json, Clock, NullLogger.Instance);
+    }
+
+    public IEventPublisher EventsOf<T>(TestTopic<T> topic)
+        where T : class
+        => new EventPublisher(StoreOf(topic));
+
+    public Task PublishAsync<T>(TestTopic<T> topic, T value, string? eventId = null)
+        where T : class
+        => EventsOf(topic).PublishAsync(value, new PublishOptions { EventId = eventId });
+
+    /// <summary>Publishes events in order, with one transaction for each partition.</summary>
+    public Task PublishAsync<T>(TestTopic<T> topic, IEnumerable<T> values)
+        where T : class
+        => Task.WhenAll(values.GroupBy(value => topic.Type.PartOf(topic.Type.PartitionKeyOf(value))).Select(
+            ofPart => StoreOf(topic).WriteAsync(tx => ofPart.ToList().ForEach(value => tx.Publish(value)))));
 
     public async ValueTask DisposeAsync()
     {

@@ -50,6 +50,8 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
         where T : notnull
         => host.Services.GetRequiredService<T>();
 
+    public Task StopAsync() => host.StopAsync();
+
     public async ValueTask DisposeAsync()
     {
         await host.StopAsync();

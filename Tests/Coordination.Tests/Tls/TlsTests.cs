@@ -30,7 +30,7 @@ public sealed class TlsTests
         });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(2) });
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("tls"), new() { Group = "g" });
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{tls}"), new() { Group = "g" });
         await UseAsync(1);
 
         var result = await new PlannedSwitchover(
@@ -50,7 +50,7 @@ public sealed class TlsTests
                 await using var lease = await client.Leases.AcquireAsync("tls:lease");
                 await writer.EvaluateAsync(s_count, [$"tls:count:{turn}"], [], Durability.Replica, default);
             }, $"turn {turn} is written", s_bound);
-            await client.AppendNumbersAsync("tls", turn * 10, 10);
+            await client.AppendNumbersAsync("{tls}", turn * 10, 10);
             await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == turn * 10, $"turn {turn} is consumed", s_bound);
         }
     }

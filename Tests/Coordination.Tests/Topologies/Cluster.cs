@@ -49,10 +49,6 @@ public sealed class ScheduledEventTests(ClusterFixture redis) : ScheduledEventCa
 
 [Trait("Category", "Long")]
 [Collection(SharedClusterCollection.Name)]
-public sealed class InboxTests(ClusterFixture redis) : InboxCases(redis);
-
-[Trait("Category", "Long")]
-[Collection(SharedClusterCollection.Name)]
 public sealed class DurableWriterTests(ClusterFixture redis) : DurableWriterCases(redis);
 
 [Collection(SharedClusterCollection.Name)]

@@ -28,8 +28,6 @@ public sealed class DeadLettersTests(RedisFixture redis) : DeadLettersCases(redi
 
 public sealed class ScheduledEventTests(RedisFixture redis) : ScheduledEventCases(redis), IClassFixture<RedisFixture>;
 
-public sealed class InboxTests(RedisFixture redis) : InboxCases(redis), IClassFixture<RedisFixture>;
-
 public sealed class DurableWriterTests(Pair redis) : DurableWriterCases(redis), IClassFixture<Pair>;
 
 public sealed class TransactionTests(RedisFixture redis) : TransactionCases(redis), IClassFixture<RedisFixture>;

@@ -48,10 +48,6 @@ public sealed class ScheduledEventTests(SentinelFixture redis) : ScheduledEventC
 
 [Trait("Category", "Long")]
 [Collection(SharedSentinelsCollection.Name)]
-public sealed class InboxTests(SentinelFixture redis) : InboxCases(redis);
-
-[Trait("Category", "Long")]
-[Collection(SharedSentinelsCollection.Name)]
 public sealed class DurableWriterTests(SentinelFixture redis) : DurableWriterCases(redis);
 
 [Trait("Category", "Long")]

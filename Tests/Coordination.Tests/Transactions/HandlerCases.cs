@@ -161,7 +161,7 @@ public abstract class HandlerCases(IRedisFixture redis)
         await host.Events.PublishAsync(new Credited("a"));
 
         await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
-        var letter = Assert.Single((await host.Get<DeadLetters>().ListAsync(Stream)).Items);
+        var letter = Assert.Single(await DeadLettersAsync(host));
         Assert.Equal((5, 3, 5, 1), (deliveries, giveUps, letter.Deliveries, await host.Store.BalanceAsync("refund")));
         Assert.EndsWith("delivery 5", letter.Reason, StringComparison.Ordinal);
     }
@@ -177,7 +177,7 @@ public abstract class HandlerCases(IRedisFixture redis)
         await host.Events.PublishAsync(new Credited("a"));
 
         await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
-        Assert.Matches("no seat.*no refund", Assert.Single((await host.Get<DeadLetters>().ListAsync(Stream)).Items).Reason);
+        Assert.Matches("no seat.*no refund", Assert.Single(await DeadLettersAsync(host)).Reason);
     }
 
     [Fact]
@@ -217,7 +217,7 @@ public abstract class HandlerCases(IRedisFixture redis)
         await host.Events.PublishAsync(new Credited("a"));
 
         await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
-        Assert.Contains("cannot be restored", (await host.Get<DeadLetters>().ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+        Assert.Contains("cannot be restored", (await DeadLettersAsync(host))[0].Reason, StringComparison.Ordinal);
         Assert.Null(await host.Store.GetAsync<Account>("a"));
     }
 
@@ -229,6 +229,119 @@ public abstract class HandlerCases(IRedisFixture redis)
 
         await Assert.ThrowsAsync<PartitionException>(() => StartAsync(script, new Partitions("accounts", 2)));
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(script, more: app => app.AddHandler<Credited, Handler>("g")));
+    }
+
+    [Fact]
+    public async Task Each_group_commits_once_and_remembers_it_for_its_deduplication_period()
+    {
+        var script = new Script((handler, _, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a")));
+        await using var host = await StartAsync(script,
+            more: app => app.AddHandler<Credited, Handler>($"g:{_name}", group => group.DeduplicationPeriod = TimeSpan.FromHours(1)));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == 2, "each group has its effect");
+        var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g:{_name}:*"))[0]!;
+        Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 50, 60);
+    }
+
+    [Fact]
+    public async Task Commit_that_Redis_refuses_acknowledges_and_publishes_nothing_and_is_retried()
+    {
+        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync(async tx =>
+        {
+            tx.Publish(new Audited($"{await tx.CreditAsync("a")}"));
+            tx.AddToIndex<Account>("all", "a");
+        })), more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.MaxDeliveries = 1000));
+        var (index, audits) = ($"index:{_name}:{{default}}:all", $"events:{_name}-audited:{{default}}");
+        await host.Database.StringSetAsync(index, "not an index");
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Get<Script>().Returns >= 3, "the event is retried");
+        Assert.Equal((1, 0), (await host.Database.PendingAsync(Stream, "g"), await host.Database.StreamLengthAsync(audits)));
+        await host.Database.KeyDeleteAsync(index);
+        await UntilHandledAsync(host, () => true);
+        Assert.Equal((1, 1), (await host.Store.BalanceAsync("a"), await host.Database.StreamLengthAsync(audits)));
+    }
+
+    [Fact]
+    public async Task Follow_up_event_with_other_partitions_fails_before_any_write()
+    {
+        await using (var other = await TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name)
+            .ConfigureEvent<Audited>(events => (events.Partitions, events.PartitionKey) = (new("notes", 2), audited => audited.Note))))
+        {
+            await other.Events.PublishAsync(new Audited("first"));
+        }
+        await using var host = await StartAsync(new Script(
+            (handler, _, _) => handler.Store.TransactAsync(async tx => tx.Publish(new Audited($"{await tx.CreditAsync("a", 100)}")))));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        Assert.Contains(nameof(PartitionException), Assert.Single(await DeadLettersAsync(host)).Reason, StringComparison.Ordinal);
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Handled_event_is_deleted_also_if_its_handler_is_one_transaction()
+    {
+        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a"))),
+            more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.DeleteHandled = true));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(async () => await host.Database.StreamLengthAsync(Stream) == 0, "the event is deleted");
+        Assert.Equal(1, await host.Store.BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(6)]
+    public async Task Poison_events_become_dead_letters_and_can_be_requeued(int? partitions)
+    {
+        const int Events = 12;
+        var isPoison = true;
+        await using var host = await StartAsync(
+            new Script((handler, credited, _) => Volatile.Read(ref isPoison) ? throw new PermanentFailureException("poison")
+                : handler.Store.TransactAsync(tx => tx.CreditAsync(credited.AccountId))),
+            partitions is { } count ? new Partitions("accounts", count) : null);
+        var (letters, stream) = (host.Get<IDeadLetters>(), $"events:{_name}");
+        var ids = Enumerable.Range(0, Events).Select(n => $"{n}").ToList();
+
+        await Task.WhenAll(ids.Select(id => host.Events.PublishAsync(new Credited(id))));
+
+        await Eventually.TrueAsync(
+            async () => await host.Get<IConsumerGroups>().ListAsync() is [{ Group: "g", DeadLetters: Events, Pending: 0 }],
+            "all events are dead letters");
+        var listed = await DeadLettersAsync(host);
+        Assert.Equal(ids.Order(), listed.Select(letter => letter.Fields["accountId"]).Order());
+        Assert.Equal(listed[^1].Fields, (await letters.FindAsync(listed[^1].Stream, listed[^1].Id))!.Fields);
+
+        Volatile.Write(ref isPoison, false);
+        Assert.NotNull(await letters.RequeueAsync(stream, listed[^1].Id));
+        var first = await letters.RequeueAllAsync(stream, count: 5);
+        Assert.Equal(new(Events - 6, null), await letters.RequeueAllAsync(stream, cursor: first.Next));
+
+        await Eventually.HoldsAsync(
+            async () => Assert.All(await Task.WhenAll(ids.Select(host.Store.BalanceAsync)), balance => Assert.Equal(1, balance)),
+            "each event has its effect");
+        Assert.Empty(await DeadLettersAsync(host));
+    }
+
+    /// <summary>Returns all dead letters, which it reads in several pages.</summary>
+    private async Task<List<DeadLetter>> DeadLettersAsync(TestHost host)
+    {
+        List<DeadLetter> all = [];
+        string? cursor = null;
+        do
+        {
+            var page = await host.Get<IDeadLetters>().ListAsync($"events:{_name}", cursor: cursor, count: 5);
+            all.AddRange(page.Items);
+            cursor = page.Next;
+        }
+        while (cursor is not null);
+        return all;
     }
 
     private Task UntilHandledAsync(TestHost host, Func<bool> condition)

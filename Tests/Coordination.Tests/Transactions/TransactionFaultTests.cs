@@ -105,11 +105,49 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
 
         var second = host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
 
-        Assert.Contains(("redis.lock.waiters", 1), telemetry.Values);
+        Assert.Contains(("redis.lock.contentions", 1), telemetry.Values);
         gate.SetResult();
         await Task.WhenAll(first, second);
         Assert.Equal([$"lease acquire lock:{_name}", $"send events:{_name}", "transaction"], telemetry.OperationsOf(root).Select(s => s.DisplayName));
         Assert.Same(root, Activity.Current);
+    }
+
+    [Fact]
+    public async Task Outcome_is_unknown_if_Redis_stays_unavailable_after_a_lost_reply()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        _ = proxy.LoseReplyTo("schema_version", () => Task.Run(proxy.Dispose));
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(1, await other.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Cancelled_transaction_never_commits_under_the_next_holders_lock()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        var (network, name) = (new TaskCompletionSource(), $"lock:{_name}");
+        var sent = proxy.Delay("schema_version", network.Task);
+        using var cancellation = new CancellationTokenSource();
+        var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), new TransactionOptions { Locks = [name] }, cancellation.Token);
+        await sent;
+        await cancellation.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
+        // Stands for the expiry of the lock.
+        Assert.True(await other.Database.KeyDeleteAsync($"{name}:{{default}}"));
+        await using var next = await other.Leases.AcquireAsync(name);
+
+        network.SetResult();
+
+        // This read follows the commit on the same connection.
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
     }
 
     private static async Task<long> CreditAsync(IRedisTransaction tx, string id)

@@ -3,7 +3,6 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Fuzzing.Targets;
 
@@ -17,16 +16,20 @@ internal sealed class ConfigurationTarget : IFuzzTarget
         var settings = Fields.Text(input).Split('\n').Chunk(2).Where(pair => pair.Length == 2)
             .DistinctBy(pair => pair[0], StringComparer.OrdinalIgnoreCase).ToDictionary(pair => pair[0], string? (pair) => pair[1]);
         var configuration = new ConfigurationBuilder().AddInMemoryCollection(settings).Build();
-        using var provider = new ServiceCollection().AddSingleton<IConfiguration>(configuration).BuildServiceProvider();
         Action[] readers =
         [
             () =>
             {
                 var options = new ConsumerGroupOptions { Group = "payments" };
-                options.BindConsumer(provider);
+                new ConsumerSettings(configuration).PostConfigure(options.Group, options);
                 options.Validate();
             },
-            () => new StreamRetentionOptions().BindRetention(provider),
+            () =>
+            {
+                var options = new RedisCoordinationOptions();
+                configuration.GetSection("Redis").Bind(options);
+                options.Complete();
+            },
             () =>
             {
                 var options = new RegionOptions();

@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.Fuzzing.Targets;
 
-/// <summary>Cursors, which are stream entry IDs that clients send to continue a list or an event stream.</summary>
+/// <summary>Cursors, which clients send to continue a list. They are stream entry IDs or positions in an index.</summary>
 internal sealed class CursorTarget : IFuzzTarget
 {
     public string Name => "cursor";
@@ -15,6 +15,15 @@ internal sealed class CursorTarget : IFuzzTarget
             FindingException.ThrowUnlessSame(StreamEntryId.Parse(text), StreamEntryId.Parse(StreamEntryId.Normalise(text)));
             StartPosition.From(text);
             StartPosition.After(text);
+        }
+        try
+        {
+            var entry = IndexEntry.FromCursor(text);
+            FindingException.ThrowUnlessSame(entry, IndexEntry.FromCursor(entry.ToCursor()));
+        }
+        catch (ArgumentException e) when (e.ParamName == "cursor")
+        {
+            // The shop responds with status 400.
         }
     }
 }

@@ -9,5 +9,6 @@ internal sealed class DeadLetterTarget : IFuzzTarget
     public string Name => "dead-letter";
 
     // Entries that are not dead letters must be skipped without an exception.
-    public void Read(byte[] input) => DeadLetters.Read("orders", new StreamEntry("1764406800000-0", Fields.Of(input)));
+    public void Read(byte[] input)
+        => RedisDeadLetters.Read(new("orders", "orders", null), new StreamEntry("1764406800000-0", Fields.Of(input)));
 }

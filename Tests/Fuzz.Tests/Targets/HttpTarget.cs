@@ -10,7 +10,7 @@ namespace AspireRedis.Fuzzing.Targets;
 /// </summary>
 internal abstract class HttpTarget : IFuzzTarget
 {
-    // Both targets share the services, because the services call each other.
+    // Both targets share the services, because Orders.Api calls Inventory.Api.
     private static readonly Lazy<ShopHost> s_shop = new(() => ShopHost.StartAsync().GetAwaiter().GetResult());
 
     public abstract string Name { get; }
@@ -24,7 +24,7 @@ internal abstract class HttpTarget : IFuzzTarget
         using var stream = client.GetStream();
         var lines = Encoding.Latin1.GetString(input, 0, end).Split('\n');
         // Uses the API key that this path requires. Otherwise, the service would reject the request without parsing it.
-        var isOfService = lines[0].Contains("/reservations/", StringComparison.Ordinal) || lines[0].Contains("/closure", StringComparison.Ordinal);
+        var isOfService = lines[0].Contains("/reservations/", StringComparison.Ordinal);
         var key = isOfService ? ShopKeys.Service : ShopKeys.Operator;
         // Always sends the correct length, because the web server, which is not under test, is responsible for checking it.
         stream.Write(Encoding.Latin1.GetBytes(

@@ -47,12 +47,9 @@ internal sealed class ShopHost
         var host = new WebApplicationFactory<TMarker>().WithWebHostBuilder(builder =>
         {
             builder.UseSetting("ConnectionStrings:redis", redis);
-            builder.UseSetting("services:orders-api:http:0", Url(OrdersPort));
             builder.UseSetting("services:inventory-api:http:0", Url(InventoryPort));
             builder.UseSetting("Authentication:OperatorKey", ShopKeys.Operator);
             builder.UseSetting("Authentication:ServiceKey", ShopKeys.Service);
-            builder.UseSetting("Orders:Durability", "Memory");
-            builder.UseSetting("Reservations:Durability", "Memory");
             builder.UseUrls(Url(port));
             builder.ConfigureLogging(logging => logging.ClearProviders());
         });

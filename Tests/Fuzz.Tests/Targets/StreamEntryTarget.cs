@@ -1,5 +1,4 @@
 using System.Text.Json;
-using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using StackExchange.Redis;
 
@@ -10,28 +9,26 @@ internal sealed class StreamEntryTarget : IFuzzTarget
 {
     private const string EntryId = "1764406800000-0";
 
+    private static readonly EventTypes s_types = new(new Dictionary<Type, EventOptions>(),
+        new(JsonSerializerOptions.Web) { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower }, TimeSpan.MaxValue, []);
+
     public string Name => "stream-entry";
 
     public void Read(byte[] input)
     {
         var fields = StreamFields.Unpack(Fields.Of(input));
         StreamFields.OccurredAtOf(EntryId, fields);
-        var recorded = RecordedEvent.From([new StreamEntry(EntryId, fields)])[0];
-        Decode(Topics.OrderPlaced, recorded, fields);
-        Decode(Topics.Email, recorded, fields);
+        Decode(s_types.Of(typeof(OrderPlaced)), fields);
+        Decode(s_types.Of(typeof(EmailRequested)), fields);
     }
 
-    private static void Decode<T>(StreamTopic<T> topic, RecordedEvent recorded, NameValueEntry[] fields)
-        where T : class
+    private static void Decode(EventType type, NameValueEntry[] fields)
     {
         try
         {
-            var value = topic.Decode(fields);
-            recorded.TryDecode(topic, out _);
-            List<RedisValue> written = [];
-            StreamFields.AddMetadata(written, "1", topic.EventType, topic.SchemaVersion, DateTimeOffset.UnixEpoch);
-            topic.Encode(value, written);
-            var again = topic.Decode([.. written.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]))]);
+            var value = type.Decode(fields);
+            var written = type.Encode(value, "1", DateTimeOffset.UnixEpoch, StreamFields.HeadersOf(fields), span: null);
+            var again = type.Decode([.. written.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]))]);
             FindingException.ThrowUnlessSame(JsonSerializer.Serialize(value), JsonSerializer.Serialize(again));
         }
         catch (StreamDecodeException)
@@ -39,4 +36,10 @@ internal sealed class StreamEntryTarget : IFuzzTarget
             // The consumer moves such an entry to the dead letters.
         }
     }
+
+    private sealed record OrderPlaced(string OrderId, string UserId, decimal TotalCost, IReadOnlyList<Line> Lines);
+
+    private sealed record Line(string Sku, int Quantity, decimal UnitPrice);
+
+    private sealed record EmailRequested(string Recipient, string Subject, string Body, string? OrderId);
 }

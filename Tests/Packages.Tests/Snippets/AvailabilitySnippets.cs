@@ -17,13 +17,12 @@ internal static class AvailabilitySnippets
         logger.LogInformation("{Result}", result);
     }
 
-    #region durable-write
-    internal sealed class OrderStore(DurableWriter writer)
+    public static async Task WriteAsync(IRedisStore store, string id, Order order)
     {
-        private static readonly RedisScript s_save = RedisScript.Load<OrderStore>("save-order", repeatable: true);   // save-order.lua
-
-        public Task SaveAsync(string id, CancellationToken cancellationToken)
-            => writer.EvaluateAsync(s_save, [$"order:{id}"], ["placed"], Durability.Replica, cancellationToken);
+        #region durable-write
+        await store.WriteAsync(tx => tx.Set(id, order), new() { Durability = Durability.Replica });
+        #endregion
     }
-    #endregion
+
+    internal sealed record Order(string Status);
 }

@@ -2,25 +2,12 @@ using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Hosting;
-using static AspireRedis.Packages.Tests.Snippets.EventSnippets;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
 /// <summary>Contains the code from the packages' README files that is not in a sample.</summary>
 internal static class ClientSnippets
 {
-    public static void Consumers(WebApplicationBuilder builder)
-    {
-        #region configured-consumers
-        builder.Services.AddConsumerGroup<OrderPlaced, PaymentHandler>(OrderPlaced.Topic, "payments", (options, provider) =>
-        {
-            options.BindConsumer(provider);   // Consumer:MaxConcurrency, Consumer:payments:MaxDeliveries, Consumer:Name, ...
-        });
-        // Streams:RetentionPeriod
-        builder.Services.AddStreamRetention(OrderPlaced.Topic, (options, provider) => options.BindRetention(provider));
-        #endregion
-    }
-
     public static void Application(string[] args)
     {
         #region client
@@ -36,16 +23,5 @@ internal static class ClientSnippets
             // Only one request at a time works on this item, in all instances of the service.
         });
         #endregion
-    }
-
-    public static async Task WithoutContainerAsync(string connectionString)
-    {
-        #region without-container
-        await using var redis = await RedisDeployment.ConnectAsync(connectionString);
-        await using var leases = new RedisLeaseProvider(redis);
-        await using var semaphores = new SemaphoreProvider(redis);
-        var producer = new StreamProducer(redis, TimeProvider.System);
-        #endregion
-        _ = producer;
     }
 }

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
 
@@ -19,15 +20,24 @@ internal static class GetStartedSnippets
         #endregion
     }
 
-    public static async Task ExistingConnectionAsync(string connectionString)
+    public static async Task ExistingConnectionAsync(IHostApplicationBuilder builder, string connectionString)
     {
         #region existing-connection
         var options = ConfigurationOptions.Parse(connectionString);
         options.AllowAdmin = true;   // Permits INFO, from which the library reads the state of the servers.
         IConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(options);
 
-        await using var redis = new RedisDeployment(() => connection, () => options);
-        await using var leases = new RedisLeaseProvider(redis);
+        builder.Services.AddSingleton(new RedisDeployment(() => connection, () => options));
+        builder.AddRedisCoordination();
+        #endregion
+    }
+
+    public static async Task WithoutHostAsync(string connectionString)
+    {
+        #region without-host
+        await using var redis = await RedisDeployment.ConnectAsync(connectionString);
+        await using var services = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
+        var store = services.GetRequiredService<IRedisStore>();
         #endregion
     }
 

@@ -18,7 +18,7 @@ internal static class RateLimitSnippets
         builder.AddRedisCoordination();
         builder.Services.AddRateLimiter(options => options.OnRejected = (context, _)
             => new ValueTask(context.Lease.RateLimitProblem().ExecuteAsync(context.HttpContext)));
-        builder.Services.AddOptions<RateLimiterOptions>().Configure<RedisRateLimiters>((options, limiters) =>
+        builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
         {
             var perAddress = new TokenBucketLimit { Policy = "per-address", TokenLimit = 200, TokensPerPeriod = 100 };
             options.GlobalLimiter = limiters.CreatePartitioned<HttpContext>(
@@ -42,7 +42,7 @@ internal static class RateLimitSnippets
         return perCustomer;
     }
 
-    public static async Task ConcurrencyAsync(RedisRateLimiters limiters, CancellationToken cancellationToken)
+    public static async Task ConcurrencyAsync(IRateLimiters limiters, CancellationToken cancellationToken)
     {
         #region concurrency
         await using var supplier = limiters.Create(

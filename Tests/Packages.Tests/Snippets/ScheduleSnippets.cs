@@ -1,41 +1,34 @@
-using System.Text.Json.Serialization;
 using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
 /// <summary>Contains the code from docs/schedules.md.</summary>
-internal static partial class ScheduleSnippets
+internal static class ScheduleSnippets
 {
-    public static async Task ScheduleAsync(StreamProducer producer, Order order)
+    public static async Task ScheduleAsync(IRedisStore store, Order order)
     {
-        #region schedule
-        await producer.ScheduleAsync(Topics.PaymentOverdue, new(order.Id), TimeSpan.FromMinutes(15), eventId: order.Id);
+        #region timer
+        await store.WriteAsync(tx =>
+        {
+            tx.Set(order.Id, order);
+            tx.Schedule(new PaymentOverdue(order.Id), TimeSpan.FromMinutes(15), key: order.Id);
+        });
 
         // When the payment arrives:
-        await producer.CancelScheduledAsync(Topics.PaymentOverdue, order.Id);
+        await store.WriteAsync(tx => tx.CancelScheduled<PaymentOverdue>(order.Id));
         #endregion
     }
 
-    public static async Task ScheduleWithStateAsync(StreamProducer producer, RedisDeployment redis, RedisScript placeOrder, Order order)
-    {
-        #region schedule-with-state
-        using var overdue = producer.PrepareSchedule(Topics.PaymentOverdue, new(order.Id), TimeSpan.FromMinutes(15), eventId: order.Id);
-        await redis.EvaluateAsync(placeOrder, [order.Key, .. overdue.Keys], ["placed", .. overdue.Arguments]);
-        #endregion
-    }
-
-    public static void AddServices(IServiceCollection services, TimeZoneInfo timeZone)
+    public static void AddServices(IHostApplicationBuilder builder, TimeZoneInfo timeZone)
     {
         #region add-leader
-        services.AddLeaderService<PriceImport>("price-import");
+        builder.AddRedisCoordination().AddLeaderService<PriceImport>("price-import");
         #endregion
         #region add-job
-        services.AddRecurringJob<NightlyReport>("nightly-report", "0 2 * * *", timeZone);
+        builder.AddRedisCoordination().AddRecurringJob<NightlyReport>("nightly-report", "0 2 * * *", job => job.TimeZone = timeZone);
         #endregion
     }
 
@@ -46,17 +39,9 @@ internal static partial class ScheduleSnippets
         #endregion
     }
 
-    internal sealed record Order(string Id, RedisKey Key);
+    internal sealed record Order(string Id);
 
     internal sealed record PaymentOverdue(string OrderId);
-
-    internal static class Topics
-    {
-        public static StreamTopic<PaymentOverdue> PaymentOverdue { get; } = new("{payments}:overdue", "payment-overdue", 1, Json.Default.PaymentOverdue);
-    }
-
-    [JsonSerializable(typeof(PaymentOverdue))]
-    internal sealed partial class Json : JsonSerializerContext;
 
     internal interface IPriceStore
     {

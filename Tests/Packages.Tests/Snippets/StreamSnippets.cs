@@ -1,44 +1,80 @@
 using AspireRedis.Coordination;
-using Microsoft.Extensions.DependencyInjection;
-using StackExchange.Redis;
-using static AspireRedis.Packages.Tests.Snippets.EventSnippets;
+using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
 /// <summary>Contains the code from docs/streams.md.</summary>
 internal static class StreamSnippets
 {
-    public static async Task AppendAsync(StreamProducer producer, OrderPlaced value, OrderPlaced[] values)
+    public static async Task PublishAsync(IHostApplicationBuilder builder, IEventPublisher events, OrderPlaced placed)
     {
-        #region append
-        // Append one event, up to 10,000 (all or none), or one in your own script together with the state change.
-        await producer.AppendAsync(OrderPlaced.Topic, value);
-        await producer.AppendAsync(OrderPlaced.Topic, values);
-        using var append = producer.PrepareAppend(OrderPlaced.Topic, value);   // append.Fields go to your script
+        #region consume
+        builder.AddRedisCoordination().AddHandler<OrderPlaced, Payments>("payments");
+        #endregion
+        #region publish
+        await events.PublishAsync(new OrderPlaced("order-7", "ann", 49.90m));
+        #endregion
+        #region headers
+        await events.PublishAsync(placed, new() { Headers = new Dictionary<string, string> { ["tenant"] = "north" } });
         #endregion
     }
 
-    public static void Consume(IServiceCollection services)
+    public static void Configure(RedisCoordinationBuilder redis)
     {
-        #region consume
-        services.AddConsumerGroup<OrderPlaced, PaymentHandler>(OrderPlaced.Topic, "payments", (options, provider) =>
+        #region partitions
+        var orders = new Partitions("orders", 16);
+        redis.ConfigureEvent<OrderPlaced>(placed => (placed.Partitions, placed.PartitionKey) = (orders, order => order.OrderId));
+        #endregion
+        #region shared-stream
+        redis.ConfigureEvent<OrderPlaced>(placed => (placed.Stream, placed.OrderingKey) = ("events:orders", order => order.OrderId))
+            .ConfigureEvent<OrderPaid>(paid => (paid.Stream, paid.OrderingKey) = ("events:orders", order => order.OrderId));
+        #endregion
+        #region upcasting
+        redis.ConfigureEvent<OrderPlaced>(placed =>
         {
-            options.OrderBy = order => order.CustomerId;   // optional
+            placed.Version = 2;
+            placed.Upcast<OrderPlacedV1>(1, old => new OrderPlaced(old.OrderId, old.CustomerId, old.Cents / 100m));
         });
         #endregion
     }
 
-    internal sealed class OrderHandler(Inbox inbox, StreamProducer producer, RedisScript script, RedisKey[] keys, RedisValue[] arguments)
-        : IStreamHandler<OrderPlaced>
+    #region handler
+    public sealed record OrderPlaced(string OrderId, string CustomerId, decimal Total);
+
+    public sealed class Payments(IPaymentGateway gateway, IRedisStore store) : IEventHandler<OrderPlaced>
     {
-        public async Task<HandlerResult> HandleAsync(StreamMessage<OrderPlaced> message, CancellationToken cancellationToken)
+        public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
         {
-            using var append = producer.PrepareAppend(OrderPlaced.Topic, message.Value);
-            #region inbox
-            // One script changes the state, appends further events and acknowledges this one, so the effect happens only once.
-            await inbox.CommitAsync(message, script, keys, arguments, [append], Durability.Replica, cancellationToken);
-            return HandlerResult.Acknowledged;
-            #endregion
+            await gateway.ChargeAsync(message.Total, idempotencyKey: context.EventId, cancellationToken);   // At least once.
+            await store.WriteAsync(tx => tx.Publish(new OrderPaid(message.OrderId)), null, cancellationToken);   // Once.
         }
+    }
+    #endregion
+
+    #region give-up
+    public sealed class Shipping(ICarrier carrier, IEventPublisher events) : IEventHandler<OrderPaid>, IGiveUpHandler<OrderPaid>
+    {
+        public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
+            => carrier.BookAsync(message.OrderId, cancellationToken);
+
+        public Task HandleGiveUpAsync(OrderPaid message, EventContext context, string reason, CancellationToken cancellationToken)
+            => events.PublishAsync(new RefundRequested(message.OrderId), cancellationToken);
+    }
+    #endregion
+
+    public sealed record OrderPlacedV1(string OrderId, string CustomerId, long Cents);
+
+    public sealed record OrderPaid(string OrderId);
+
+    public sealed record RefundRequested(string OrderId);
+
+    public interface IPaymentGateway
+    {
+        Task ChargeAsync(decimal amount, string idempotencyKey, CancellationToken cancellationToken);
+    }
+
+    public interface ICarrier
+    {
+        Task BookAsync(string orderId, CancellationToken cancellationToken);
     }
 }

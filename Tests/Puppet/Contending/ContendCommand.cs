@@ -33,7 +33,7 @@ internal static class ContendCommand
             Durability = options.Lock == LockKind.DurableLease ? Durability.Replica : Durability.Memory,
         };
         await using var durable = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
-        await using var primary = new RedisLeaseProvider(deployment, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance, durable);
+        await using var primary = new RedisLeaseProvider(deployment);
         await using var redlock = options.Lock == LockKind.Redlock ? Redlock() : null;
         ILock leases = options.Lock switch
         {

@@ -9,7 +9,7 @@ public enum HistoryEventKind
     /// <summary>A client process is connected to Redis and starts its clients.</summary>
     Started,
 
-    /// <summary>A client is about to try to acquire a lock.</summary>
+    /// <summary>A client is about to try to acquire a lock, or to start a transaction.</summary>
     Invoked,
 
     /// <summary>The server has added the client to the lock's queue.</summary>
@@ -47,6 +47,15 @@ public enum HistoryEventKind
 
     /// <summary>The write failed with an exception, but may have been applied.</summary>
     WriteUnknown,
+
+    /// <summary>A transaction has returned. <see cref="HistoryEvent.Detail"/> contains its result.</summary>
+    Committed,
+
+    /// <summary>A transaction failed with an exception that promises that nothing was committed.</summary>
+    NotCommitted,
+
+    /// <summary>The primary has committed a transaction, but a failover can lose it.</summary>
+    NotDurable,
 
     /// <summary>The holder is about to release the lock, and no longer relies on it.</summary>
     ReleaseInvoked,
@@ -97,9 +106,10 @@ public sealed record HistoryEvent(long At, HistoryEventKind Kind)
     /// <summary>Gets the name of the client process, or null for an event that concerns Redis.</summary>
     public string? Process { get; init; }
 
-    /// <summary>Gets the ID of the attempt to acquire the lock. Later events for the same lock have the same ID.</summary>
+    /// <summary>Gets the ID of the transaction, or of the attempt to acquire a lock. All its events have the same ID.</summary>
     public string? Attempt { get; init; }
 
+    /// <summary>Gets the name of the lock, or the kind of transaction.</summary>
     public string? Resource { get; init; }
 
     public long? Token { get; init; }

@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Puppet.Contending;
 
 /// <summary>
-/// Detects when the server has added a client to a lease's queue. It listens to the metric <c>redis.lock.waiters</c>, which the library
+/// Detects when the server has added a client to a lease's queue. It listens to the metric <c>redis.lock.contentions</c>, which the library
 /// increments in the waiting call's execution context.
 /// </summary>
 internal sealed class QueueListener : IDisposable
@@ -16,18 +16,12 @@ internal sealed class QueueListener : IDisposable
     {
         _listener.InstrumentPublished = static (instrument, listener) =>
         {
-            if (instrument.Meter.Name == CoordinationDiagnostics.Name && instrument.Name == "redis.lock.waiters")
+            if (instrument.Meter.Name == CoordinationDiagnostics.Name && instrument.Name == "redis.lock.contentions")
             {
                 listener.EnableMeasurementEvents(instrument);
             }
         };
-        _listener.SetMeasurementEventCallback<long>((_, change, _, _) =>
-        {
-            if (change > 0)
-            {
-                _attempt.Value?.Invoke();
-            }
-        });
+        _listener.SetMeasurementEventCallback<long>((_, _, _, _) => _attempt.Value?.Invoke());
         _listener.Start();
     }
 

@@ -58,15 +58,10 @@ internal static class HoldingCommands
         await Task.Delay(Timeout.Infinite);
     }
 
-    /// <summary>Consumes a stream with a handler that never returns. Arguments: <c>CONNECTION KEY GROUP CONSUMER</c>.</summary>
-    public static async Task ConsumeAsync(string[] arguments)
-    {
-        await using var deployment = await ConnectAsync(arguments[0]);
-        var group = new ConsumerGroup<Numbered>(
-            deployment, Numbered.Topic(arguments[1]), new() { Group = arguments[2], Consumer = arguments[3] },
-            new StuckHandler(), TimeProvider.System, NullLogger<ConsumerGroup<Numbered>>.Instance);
-        await group.RunAsync(CancellationToken.None);
-    }
+    /// <summary>Consumes a stream with a handler that never returns. Arguments: <c>CONNECTION STREAM GROUP CONSUMER</c>.</summary>
+    public static Task ConsumeAsync(string[] arguments) => PuppetHost.RunAsync(arguments[0], redis => redis
+        .ConfigureEvent<Numbered>(events => events.Stream = arguments[1])
+        .AddHandler<Numbered, StuckHandler>(arguments[2], group => group.Consumer = arguments[3]));
 
     /// <summary>Starts a child process, suspends it and prints its process ID. Arguments: <c>LOG_FILE</c>.</summary>
     public static async Task ChildAsync(string[] arguments)
@@ -100,13 +95,12 @@ internal static class HoldingCommands
         await Task.Delay(Timeout.Infinite);
     }
 
-    private sealed class StuckHandler : IStreamHandler<Numbered>
+    private sealed class StuckHandler : IEventHandler<Numbered>
     {
-        public async Task<HandlerResult> HandleAsync(StreamMessage<Numbered> message, CancellationToken cancellationToken)
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
         {
-            Console.WriteLine($"holding {message.Value.Number}");
-            await Task.Delay(Timeout.Infinite, cancellationToken);
-            return HandlerResult.Handled;
+            Console.WriteLine($"holding {message.Number}");
+            return Task.Delay(Timeout.Infinite, cancellationToken);
         }
     }
 }

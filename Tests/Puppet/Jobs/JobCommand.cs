@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Puppet.Jobs;
 
@@ -12,18 +11,13 @@ internal static class JobCommand
     /// Runs a job each second. Each run appends its occurrence and its fencing token to the list <c>runs</c> in Redis. Arguments:
     /// <c>CONNECTION SECONDS</c>, where the clock of the instance is ahead by this number of seconds.
     /// </summary>
-    public static async Task RunAsync(string[] arguments)
+    public static Task RunAsync(string[] arguments)
     {
-        await using var deployment = await RedisDeployment.ConnectAsync(arguments[0]);
         var ahead = TimeSpan.FromSeconds(double.Parse(arguments[1], CultureInfo.InvariantCulture));
-        var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddSingleton(deployment).AddSingleton<TimeProvider>(new SkewedClock(ahead)).AddRedisCoordinationCore().Services
-            .AddRecurringJob<Job>("each-second", "* * * * * *", options: new()
-            {
-                Missed = MissedOccurrences.RunAll, RetryDelay = TimeSpan.Zero, Lease = new() { Ttl = TimeSpan.FromSeconds(3) },
-            });
-        using var host = builder.Build();
-        await host.RunAsync();
+        return PuppetHost.RunAsync(arguments[0], redis => redis
+            .AddRecurringJob<Job>("each-second", "* * * * * *",
+                job => (job.Missed, job.RetryDelay, job.Lease.Ttl) = (MissedOccurrences.RunAll, TimeSpan.Zero, TimeSpan.FromSeconds(3)))
+            .Services.AddSingleton<TimeProvider>(new SkewedClock(ahead)));
     }
 
     private sealed class Job(RedisDeployment deployment, ILease lease) : IRecurringJob

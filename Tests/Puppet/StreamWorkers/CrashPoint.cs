@@ -12,10 +12,7 @@ public enum CrashPoint
     /// <summary>After the handler has started, but before it has changed anything.</summary>
     InHandler,
 
-    /// <summary>
-    /// After the effect, but before the acknowledgement: either the email is written, or the script that changes the state and acknowledges
-    /// the entry is sent.
-    /// </summary>
+    /// <summary>After the email is written or the transaction is committed, but before the acknowledgement.</summary>
     AfterEffect,
 
     /// <summary>After the entry has been acknowledged.</summary>

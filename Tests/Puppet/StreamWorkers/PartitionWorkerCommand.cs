@@ -1,28 +1,38 @@
 using System.Globalization;
 using AspireRedis.Coordination;
 using AspireRedis.Puppet.Holding;
-using Microsoft.Extensions.Logging.Abstractions;
-using Microsoft.Extensions.Options;
-using StackExchange.Redis;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 
-/// <summary>Runs a consumer for a partitioned topic until a test kills it.</summary>
+/// <summary>Runs a consumer for a stream with partitions until a test kills it.</summary>
 internal static class PartitionWorkerCommand
 {
     /// <summary>
-    /// Prints "holding" when it handles the first event. The consumer group is named <c>g</c>. Arguments: <c>CONNECTION TOPIC PARTITIONS
+    /// Prints "holding" when it handles the first event. The consumer group is named <c>g</c>. Arguments: <c>CONNECTION STREAM PARTITIONS
     /// MIN_IDLE_MS</c>.
     /// </summary>
-    public static async Task RunAsync(string[] arguments)
+    public static Task RunAsync(string[] arguments)
     {
-        await using var deployment = await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(arguments[0]));
-        await using var writer = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
-        var group = new ConsumerGroup<Numbered>(
-            deployment, Numbered.Topic(arguments[1], int.Parse(arguments[2], CultureInfo.InvariantCulture)),
-            new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(int.Parse(arguments[3], CultureInfo.InvariantCulture)) },
-            new RecordingHandler(new Inbox(writer, Options.Create(new InboxOptions()))),
-            TimeProvider.System, NullLogger<ConsumerGroup<Numbered>>.Instance);
-        await group.RunAsync(CancellationToken.None);
+        var partitions = int.Parse(arguments[2], CultureInfo.InvariantCulture);
+        var minIdle = TimeSpan.FromMilliseconds(int.Parse(arguments[3], CultureInfo.InvariantCulture));
+        return PuppetHost.RunAsync(arguments[0], redis => redis
+            .ConfigureEvent<Numbered>(events => events.Stream = arguments[1])
+            .ConfigureEvent<Numbered>(events => Numbered.Partition(events, partitions))
+            .ConfigureRecord<Progress>(record => Progress.Configure(record, arguments[1], new Partitions("numbers", partitions)))
+            .AddHandler<Numbered, ProgressHandler>("g", group => group.MinIdle = minIdle));
+    }
+
+    private sealed class ProgressHandler(IRedisStore store) : IEventHandler<Numbered>
+    {
+        private static int s_announced;
+
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+        {
+            if (Interlocked.Exchange(ref s_announced, 1) == 0)
+            {
+                Console.WriteLine($"holding {message.Number}");
+            }
+            return Progress.AdvanceAsync(store, message, cancellationToken);
+        }
     }
 }

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 
@@ -9,11 +8,11 @@ public sealed record WorkItem(int Number) : IJsonOnDeserialized
     /// <summary>Gets or sets a callback that runs after an event was read and before its handler is called.</summary>
     public static Action? Decoded { get; set; }
 
-    public static StreamTopic<WorkItem> Topic(string key) => new(key, "work-item", 1, WorkItemJson.Default.WorkItem);
-
     void IJsonOnDeserialized.OnDeserialized() => Decoded?.Invoke();
 }
 
-[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
-[JsonSerializable(typeof(WorkItem))]
-public sealed partial class WorkItemJson : JsonSerializerContext;
+/// <summary>Counts how often a <see cref="WorkItem"/> has taken effect.</summary>
+public sealed record WorkCount(int Value)
+{
+    public static string IdOf(string stream, int number) => $"{stream}/{number}";
+}

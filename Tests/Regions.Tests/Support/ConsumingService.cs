@@ -1,28 +1,26 @@
 using System.Collections.Concurrent;
-using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Regions.Tests.Support;
 
 /// <summary>A service that appends events, handles events from all services, and writes to Redis for each event.</summary>
-internal sealed partial class ConsumingService : IStreamHandler<ConsumingService.Happened>, IAsyncDisposable
+internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened>, IAsyncDisposable
 {
-    private static readonly StreamTopic<Happened> s_topic = new("happenings", "happened", 1, HappenedJson.Default.Happened);
-
-    private readonly CancellationTokenSource _stopping = new();
     private readonly RegionClient _client;
-    private readonly StreamProducer _producer;
-    private readonly Task _consuming;
+    private readonly ServiceProvider _services;
+    private readonly Task _started;
     private TaskCompletionSource? _held;
     private int _next;
 
     public ConsumingService(RegionClient client, CapturedLog log)
     {
         _client = client;
-        _producer = new StreamProducer(client.Redis, TimeProvider.System);
-        _consuming = new ConsumerGroup<Happened>(client.Redis, s_topic, 
-            new ConsumerGroupOptions<Happened> { Group = "all", MinIdle = TimeSpan.FromSeconds(1) }, this, TimeProvider.System,
-            log.For<ConsumerGroup<Happened>>()).RunAsync(_stopping.Token);
+        _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this).AddSingleton(log.For<ConsumerGroup>())
+            .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
+            .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
+            .Services.BuildServiceProvider();
+        _started = _services.GetRequiredService<ConsumerGroupService>().StartAsync(default);
     }
 
     public ConcurrentQueue<int> Handled { get; } = [];
@@ -39,11 +37,11 @@ internal sealed partial class ConsumingService : IStreamHandler<ConsumingService
     {
         for (var i = 0; i < count; i++)
         {
-            await _producer.AppendAsync(s_topic, new Happened(_next++));
+            await _services.GetRequiredService<IEventPublisher>().PublishAsync(new Happened(_next++));
         }
     }
 
-    public async Task<HandlerResult> HandleAsync(StreamMessage<Happened> message, CancellationToken cancellationToken)
+    public async Task HandleAsync(Happened message, EventContext context, CancellationToken cancellationToken)
     {
         if (_held is { } held)
         {
@@ -51,19 +49,15 @@ internal sealed partial class ConsumingService : IStreamHandler<ConsumingService
             await held.Task.WaitAsync(cancellationToken);
         }
         await _client.WriteAsync();
-        Handled.Enqueue(message.Value.Number);
-        return HandlerResult.Handled;
+        Handled.Enqueue(message.Number);
     }
 
     public async ValueTask DisposeAsync()
     {
-        await _stopping.CancelAsync();
-        await _consuming;
-        _stopping.Dispose();
+        await _started;
+        await _services.GetRequiredService<ConsumerGroupService>().StopAsync(default);
+        await _services.DisposeAsync();
     }
 
     internal sealed record Happened(int Number);
-
-    [JsonSerializable(typeof(Happened))]
-    internal sealed partial class HappenedJson : JsonSerializerContext;
 }

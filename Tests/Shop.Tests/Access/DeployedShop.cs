@@ -70,10 +70,6 @@ public sealed class DeployedShop : IAsyncLifetime
                     builder.UseSetting(setting.Replace("__", ":", StringComparison.Ordinal), value);
                 }
             }
-            foreach (var section in (string[])["Orders", "Reservations", "Mail"])
-            {
-                builder.UseSetting($"{section}:Durability", "Memory");
-            }
             builder.UseSetting("Authentication:Schemes:Bearer:Authority", Issuer.Url);
             builder.UseSetting("Authentication:Schemes:Bearer:ValidAudience", TokenIssuer.Audience);
             builder.UseSetting("Authentication:Schemes:Bearer:RequireHttpsMetadata", "false");

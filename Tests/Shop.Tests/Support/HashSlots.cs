@@ -13,7 +13,7 @@ internal static class HashSlots
     }
 
     /// <summary>Computes the CRC16/XMODEM checksum, as defined in the Redis Cluster specification.</summary>
-    public static int Crc16(string text)
+    private static int Crc16(string text)
     {
         var crc = 0;
         foreach (var b in Encoding.UTF8.GetBytes(text))

@@ -1,5 +1,7 @@
 using AspireRedis.LocalServers;
 using AspireRedis.Testing;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Shop.Tests.Support;
 
@@ -29,10 +31,11 @@ public sealed class ServiceInstance : IAsyncDisposable
     public string Output => _hosted is null ? Process.Output : string.Join('\n', _hosted.Log.All);
 
     public static async Task<ServiceInstance> StartAsync(
-        string project, IReadOnlyDictionary<string, string?> environment, HttpClient http, bool asProcess)
+        string project, IReadOnlyDictionary<string, string?> environment, HttpClient http, bool asProcess,
+        Action<IWebHostBuilder>? configure = null)
     {
         var instance = asProcess ? new ServiceInstance(http, ServiceProcess.StartDotNet(BuiltProject.Path(project), environment), null)
-            : new ServiceInstance(http, null, await HostedService.StartAsync(project, environment));
+            : new ServiceInstance(http, null, await HostedService.StartAsync(project, environment, configure));
         try
         {
             await instance.WaitHealthyAsync();
@@ -44,6 +47,10 @@ public sealed class ServiceInstance : IAsyncDisposable
             throw;
         }
     }
+
+    /// <summary>Returns a dependency of a service that runs in the test process.</summary>
+    public T Get<T>()
+        where T : notnull => _hosted!.Services.GetRequiredService<T>();
 
     public Task WaitForOutputAsync(string text)
         => Eventually.TrueAsync(() => Output.Contains(text, StringComparison.Ordinal), $"the service logs '{text}'", ShopSystem.LongBound);

@@ -19,9 +19,7 @@ public sealed class ShopFixture : IAsyncLifetime
         await s_gate.WaitAsync();
         try
         {
-            // Uses short timeouts, so that when a test stops an instance, other instances quickly claim its events.
-            Shop = s_shop ??= await ShopSystem.StartAsync(
-                new() { Replicas = 1 }, KeyValuePair.Create("Consumer__MinIdle", (string?)"00:00:02"));
+            Shop = s_shop ??= await ShopSystem.StartAsync(new() { Replicas = 1 });
             s_users++;
         }
         finally
@@ -67,9 +65,7 @@ public abstract class OwnShopFixture(Func<Task<ShopSystem>> startAsync) : IAsync
 /// <summary>A shop on a single server that accepts only TLS connections. Tests stop and kill its services.</summary>
 public sealed class SingleServerShopFixture() : OwnShopFixture(() => ShopSystem.StartAsync(
     // As with a developer certificate, the connection string contains 'ssl=true', but no certificate authority.
-    new() { Replicas = 0, Sentinels = 0, Tls = TestRunTls.TrustedCertificates }, [.. Settings, new("Consumer__MinIdle", "00:00:02")]))
-{
-    /// <summary>Gets the settings for services on a server without replicas.</summary>
-    public static KeyValuePair<string, string?>[] Settings { get; } =
-        [new("Orders__Durability", "Memory"), new("Reservations__Durability", "Memory"), new("Mail__Durability", "Memory")];
-}
+    new() { Replicas = 0, Sentinels = 0, Tls = TestRunTls.TrustedCertificates }));
+
+/// <summary>A shop in which the tests decide on payments and timeouts.</summary>
+public sealed class ManualShopFixture() : OwnShopFixture(() => ShopSystem.StartManualAsync());

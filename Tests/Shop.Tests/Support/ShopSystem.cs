@@ -2,10 +2,14 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
+using AspireRedis.Orders.Payments;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
+using Microsoft.AspNetCore.TestHost;
+using Microsoft.Extensions.DependencyInjection;
 using MimeKit;
 using StackExchange.Redis;
 
@@ -19,20 +23,26 @@ public sealed class ShopSystem : IAsyncDisposable
     public const string NotificationsWorker = ShopServices.NotificationsWorker;
 
     public const string OrderEvents = "events:order-placed";
-    public const string PaymentResults = "events:payment-result";
+    public const string Payments = "events:payments";
+    public const string OverdueReservations = "events:reservation-overdue";
     public const string Mails = "email_stream";
 
     /// <summary>The time limit for each condition. It is long, because test machines are often busy.</summary>
     public static readonly TimeSpan LongBound = TimeSpan.FromSeconds(90);
+
+    /// <summary>All streams. Handlers publish only to later ones in this list. A payment can request a refund in its own stream.</summary>
+    public static readonly string[] Streams =
+        [OverdueReservations, OrderEvents, Payments, Payments, "events:order-paid", "events:order-ended", Mails];
 
     private static int s_skus;
 
     private readonly TemporaryDirectory _mails = new();
     private readonly Dictionary<string, string?> _environment;
     private readonly ConcurrentBag<ServiceInstance> _instances = [];
-    private readonly int _partitions;
+    private readonly ConcurrentDictionary<string, Mail> _parsedMails = [];
     private readonly IAsyncDisposable _servers;
     private ConnectionMultiplexer? _connection;
+    private ManualGateway? _gateway;
 
     private ShopSystem(IAsyncDisposable servers, string connectionString, IEnumerable<KeyValuePair<string, string?>> settings)
     {
@@ -40,11 +50,13 @@ public sealed class ShopSystem : IAsyncDisposable
         OrdersUrl = ShopServices.NewUrl();
         InventoryUrl = ShopServices.NewUrl();
         _environment = ShopServices.Environment(connectionString, [OrdersUrl], [InventoryUrl], _mails.Path);
+        // When a test stops an instance, the others must quickly claim its events.
+        _environment["Consumer__MinIdle"] = "00:00:02";
         foreach (var (name, value) in settings)
         {
             _environment[name] = value;
         }
-        _partitions = int.Parse(_environment.GetValueOrDefault("Orders__Partitions") ?? "1", CultureInfo.InvariantCulture);
+        Partitions = ShopPartitions.Parse(_environment.GetValueOrDefault("Orders__Partitions"));
         Orders = Client(OrdersUrl);
         Inventory = Client(InventoryUrl);
     }
@@ -52,6 +64,8 @@ public sealed class ShopSystem : IAsyncDisposable
     public LocalRedis Redis => (LocalRedis)_servers;
 
     public LocalCluster Cluster => (LocalCluster)_servers;
+
+    public ShopPartitions Partitions { get; }
 
     public string OrdersUrl { get; }
 
@@ -71,15 +85,19 @@ public sealed class ShopSystem : IAsyncDisposable
 
     public IDatabase Database => (_connection ?? throw new InvalidOperationException("The system has not been started.")).GetDatabase();
 
+    internal ManualGateway Gateway => _gateway ?? throw new InvalidOperationException("Start the shop with 'StartManualAsync'.");
+
     /// <param name="topology">The Redis topology, or null for a primary, two replicas and three Sentinels.</param>
     /// <param name="settings">Additional environment variables for all services.</param>
-    public static async Task<ShopSystem> StartAsync(RedisTopologyOptions? topology = null,
-        params IEnumerable<KeyValuePair<string, string?>> settings)
-    {
-        var redis = await LocalRedis.StartAsync(
-            RedisTopology.Create((topology ?? new()).ForShop()), Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
-        return await StartAsync(new ShopSystem(redis, redis.Topology.ConnectionString, settings), redis.Topology.ConnectionString);
-    }
+    public static Task<ShopSystem> StartAsync(RedisTopologyOptions? topology, params IEnumerable<KeyValuePair<string, string?>> settings)
+        => StartAsync(topology ?? new(), gateway: null, settings);
+
+    /// <summary>Starts a shop on a single server. No payment arrives and no timer fires until the test triggers it.</summary>
+    public static Task<ShopSystem> StartManualAsync(int partitions = 1) => StartAsync(new() { Replicas = 0, Sentinels = 0 }, new(),
+    [
+        new("Orders__Partitions", $"{partitions}"), new("Reservations__UnplacedOrderTimeout", "01:00:00"),
+        new("Consumer__BatchDelay", "00:00:00"), new("Consumer__RetryDelay", "00:00:00.1"),
+    ]);
 
     /// <summary>Starts the shop on a Redis Cluster with three primaries, each with one replica.</summary>
     /// <param name="settings">Additional environment variables for all services.</param>
@@ -92,6 +110,15 @@ public sealed class ShopSystem : IAsyncDisposable
             Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
         var shop = new ShopSystem(cluster, cluster.Topology.ConnectionString, settings);
         return await StartAsync(shop, cluster.Topology.PlainConnectionString);
+    }
+
+    private static async Task<ShopSystem> StartAsync(
+        RedisTopologyOptions topology, ManualGateway? gateway, IEnumerable<KeyValuePair<string, string?>> settings)
+    {
+        var redis = await LocalRedis.StartAsync(
+            RedisTopology.Create(topology.ForShop()), Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+        var connectionString = redis.Topology.ConnectionString;
+        return await StartAsync(new ShopSystem(redis, connectionString, settings) { _gateway = gateway }, connectionString);
     }
 
     private static async Task<ShopSystem> StartAsync(ShopSystem shop, string connectionString)
@@ -111,15 +138,10 @@ public sealed class ShopSystem : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// Returns the data directories of all servers that have been the primary. For a cluster, returns the directories of all nodes.
-    /// </summary>
-    public async Task<IReadOnlyList<string>> DataDirectoriesAsync() => _servers is LocalCluster cluster
-        ? [.. cluster.Topology.Nodes.Select(n => Path.Combine(cluster.Directory, n.Name))]
-        : [Path.Combine(Redis.Directory, (await Redis.CurrentPrimaryAsync()).Name)];
-
     /// <summary>Returns a SKU that no other test uses.</summary>
     public static string NewSku() => string.Create(CultureInfo.InvariantCulture, $"sku-{Interlocked.Increment(ref s_skus)}");
+
+    public static string NewOrderId() => Guid.CreateVersion7().ToString("N");
 
     /// <summary>Starts or restarts the instance that the other services use.</summary>
     public async Task StartInventoryAsync(params IEnumerable<KeyValuePair<string, string?>> settings)
@@ -172,94 +194,148 @@ public sealed class ShopSystem : IAsyncDisposable
         return (await response.Content.ReadFromJsonAsync<OrderAnswer>())!;
     }
 
+    /// <summary>Places an order in a shop whose payments stay pending, and waits until it awaits its payment.</summary>
+    public async Task<string> PlaceUnpaidAsync(OrderRequest order, string? idempotencyKey = null)
+    {
+        var orderId = (await PlaceOrderAsync(order, idempotencyKey)).OrderId;
+        await WaitForStatusAsync(orderId, "awaitingPayment");
+        return orderId;
+    }
+
+    /// <summary>Reserves items directly at Inventory.Api, as Orders.Api does before it places an order.</summary>
+    public Task<HttpResponseMessage> ReserveAsync(string orderId, IEnumerable<OrderRequestLine> lines, HttpClient? inventory = null)
+        => (inventory ?? Inventory).PutAsJsonAsync($"/reservations/{orderId}", new { lines, holder = "test" });
+
+    /// <summary>Records a delivery or a count.</summary>
+    /// <param name="change">The path after <c>/products/</c>.</param>
+    /// <param name="quantity">The number of items.</param>
+    public async Task<StockState> ChangeStockAsync(string change, long quantity)
+    {
+        using var response = await Inventory.PutAsJsonAsync($"/products/{change}", new { quantity });
+        Assert.True(response.StatusCode == HttpStatusCode.OK, await response.Content.ReadAsStringAsync());
+        return (await response.Content.ReadFromJsonAsync<StockState>())!;
+    }
+
+    /// <summary>Takes the customer's money, and reports this to the shop.</summary>
+    public Task PayAsync(string orderId)
+    {
+        Gateway.Pay(orderId);
+        return ReportPaymentAsync(orderId, isAuthorised: true);
+    }
+
+    public Task DeclineAsync(string orderId) => ReportPaymentAsync(orderId, isAuthorised: false);
+
+    /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
+    public Task<bool> TimeOutPaymentAsync(string orderId) => FireTimerAsync(StreamOf(Payments, orderId), $"payment-overdue:{orderId}");
+
+    /// <summary>Lets the time for placing an order pass. Returns false if the reservation has no such timer.</summary>
+    public Task<bool> TimeOutReservationAsync(string orderId, string sku)
+        => FireTimerAsync(StreamOf(OverdueReservations, sku), $"reservation-overdue:{sku}/{orderId}");
+
+    /// <summary>Makes a timer due, and waits until its event is in the stream. Returns false if the timer does not exist.</summary>
+    public async Task<bool> FireTimerAsync(string stream, string timer)
+    {
+        if (!await Database.SortedSetUpdateAsync($"{stream}:schedule", timer, 1, SortedSetWhen.Exists))
+        {
+            return false;
+        }
+        await Database.PublishAsync(RedisChannel.Literal($"stream-schedule:{stream}"), "");
+        await Eventually.TrueAsync(
+            async () => await Database.SortedSetScoreAsync($"{stream}:schedule", timer) is null, $"the timer {timer} fires", LongBound);
+        return true;
+    }
+
     public async Task<OrderState> GetOrderAsync(string orderId)
         => (await Orders.GetFromJsonAsync<OrderState>($"/orders/{orderId}"))!;
 
-    public Task WaitForStatusAsync(string orderId, string status, TimeSpan? bound = null)
-        => Eventually.HoldsAsync(async () => Assert.Equal(status, (await GetOrderAsync(orderId)).Status), $"Order {orderId} is {status}",
-        bound ?? LongBound);
+    public async Task<OrderPageState> ListOrdersAsync(string customer, int limit = 100, string? cursor = null)
+        => (await Orders.GetFromJsonAsync<OrderPageState>(
+            $"/orders?userId={Uri.EscapeDataString(customer)}&limit={limit}{(cursor is null ? "" : $"&cursor={cursor}")}"))!;
 
-    public async Task<int> StockAsync(string sku)
-        => (await Inventory.GetFromJsonAsync<ProductState>($"/products/{sku}"))!.Available;
+    public async Task DeleteOrderAsync(string orderId)
+    {
+        using var response = await Orders.DeleteAsync($"/orders/{orderId}");
+        Assert.Equal(HttpStatusCode.NoContent, response.StatusCode);
+    }
+
+    public Task WaitForStatusAsync(string orderId, string status) => Eventually.HoldsAsync(
+        async () => Assert.Equal(status, (await GetOrderAsync(orderId)).Status), $"order {orderId} is {status}", LongBound);
+
+    public async Task<StockState> GetStockAsync(string sku) => (await Inventory.GetFromJsonAsync<StockState>($"/products/{sku}"))!;
+
+    /// <summary>Returns the number of available items.</summary>
+    public async Task<int> StockAsync(string sku) => (int)(await GetStockAsync(sku)).Available;
 
     public async Task<long> UnitsSoldAsync(string sku)
         => (await Inventory.GetFromJsonAsync<SalesState>($"/products/{sku}/sales"))!.UnitsSold;
 
-    public Task WaitForUnitsSoldAsync(string sku, long units, TimeSpan? bound = null)
-        => Eventually.HoldsAsync(async () => Assert.Equal(units, await UnitsSoldAsync(sku)), $"{units} items of {sku} are counted as sold",
-        bound ?? LongBound);
+    public Task WaitForUnitsSoldAsync(string sku, long units) => Eventually.HoldsAsync(
+        async () => Assert.Equal(units, await UnitsSoldAsync(sku)), $"{units} items of {sku} are counted as sold", LongBound);
 
-    public Task WaitForStockAsync(string sku, int stock, TimeSpan? bound = null)
-        => Eventually.HoldsAsync(async () => Assert.Equal(stock, await StockAsync(sku)), $"{stock} items of {sku} are in stock",
-        bound ?? LongBound);
+    /// <summary>Waits until all events are handled, and then checks a product's items.</summary>
+    public async Task AssertItemsAsync(string sku, long available, long reserved = 0, long sold = 0)
+    {
+        await WaitUntilSettledAsync();
+        Assert.Equal((new StockState(available + reserved, reserved, available), sold),
+            (await GetStockAsync(sku), await UnitsSoldAsync(sku)));
+    }
 
-    /// <summary>Returns all emails in the pickup folder, keyed by file name.</summary>
-    public IReadOnlyDictionary<string, MimeMessage> ReadMails()
-        => Directory.GetFiles(_mails.Path, "*.eml").ToDictionary(file => Path.GetFileName(file), file => MimeMessage.Load(file));
+    /// <summary>Returns all emails in the pickup folder. A repeated email replaces the file of the first one.</summary>
+    public IEnumerable<Mail> ReadMails() => Directory.GetFiles(_mails.Path, "*.eml").Select(file => _parsedMails.GetOrAdd(file, _ =>
+    {
+        using var mail = MimeMessage.Load(file);
+        return new Mail(mail.Headers["X-Order-Id"]!, mail.MessageId!, mail.To.Mailboxes.Single().Address, mail.Subject!, mail.TextBody!);
+    }));
 
-    // The file name is the event ID, which begins with the order ID.
-    public IReadOnlyList<MimeMessage> MailsAbout(string orderId)
-        => [.. Directory.GetFiles(_mails.Path, $"{orderId}*.eml").Select(file => MimeMessage.Load(file))];
+    public IReadOnlyList<Mail> MailsAbout(string orderId) => [.. ReadMails().Where(mail => mail.OrderId == orderId)];
 
-    public IReadOnlyList<MimeMessage> MailsTo(string recipient)
-        => [.. ReadMails().Values.Where(mail => mail.To.Mailboxes.Single().Address == recipient)];
+    public IReadOnlyList<Mail> MailsTo(string recipient) => [.. ReadMails().Where(mail => mail.To == recipient)];
 
     /// <summary>Waits for the email about an order, and checks that there is only one.</summary>
-    public async Task<MimeMessage> WaitForMailAsync(string orderId, TimeSpan? bound = null)
+    public async Task<Mail> WaitForMailAsync(string orderId, TimeSpan? bound = null)
     {
         await Eventually.TrueAsync(() => MailsAbout(orderId).Count > 0, $"an email about order {orderId} is sent", bound ?? LongBound);
         return Assert.Single(MailsAbout(orderId));
     }
 
-    /// <summary>Returns the keys of a topic's streams, one for each partition.</summary>
-    public IReadOnlyList<string> StreamsOf(string topic) => _partitions == 1 ? [topic]
-        : [.. Enumerable.Range(0, _partitions).Select(i => string.Create(CultureInfo.InvariantCulture, $"{topic}:{{orders:{i}}}"))];
+    /// <summary>Returns the keys of a stream, one for each partition.</summary>
+    public IEnumerable<string> StreamsOf(string stream)
+        => Enumerable.Range(0, Partitions.Orders.Count).Select(i => $"{stream}:{{{PartitionsOf(stream).Name}:{i}}}");
 
-    /// <summary>Waits until the order contains the time at which its email was sent. After that, the order no longer changes.</summary>
-    public Task WaitUntilNotedAsMailedAsync(string orderId, TimeSpan? bound = null)
-        => Eventually.TrueAsync(() => Database.HashExistsAsync($"order:{{{orderId}}}", "mailed_at"), $"order {orderId} contains the time of its email",
-        bound ?? LongBound);
+    /// <summary>Returns the key of the stream's partition for an order id or a SKU.</summary>
+    public string StreamOf(string stream, string id) => $"{stream}:{PartitionsOf(stream).TagOf(id)}";
 
-    /// <summary>Returns the fields of all entries about an order in a stream.</summary>
-    public async Task<IReadOnlyList<Dictionary<string, string>>> EntriesAsync(string stream, string orderId)
-        // Starts at the time when the order ID was created, because no entry about the order is older. The ID begins with this time.
-        => [.. (await EntriesAsync(stream, from: Convert.ToInt64(orderId[..12], 16) - 1000))
-            .Where(entry => entry.GetValueOrDefault("order_id") == orderId)];
+    /// <summary>Returns all entries about an order in a stream.</summary>
+    public async Task<IReadOnlyList<StreamEntry>> EntriesAsync(string stream, string orderId)
+        // No entry is older than the order's id, which begins with its time.
+        => [.. (await Database.StreamRangeAsync(StreamOf(stream, orderId), minId: Convert.ToInt64(orderId[..12], 16) - 1000))
+            .Where(entry => entry["orderId"] == orderId)];
 
-    public async Task<IReadOnlyList<Dictionary<string, string>>> EntriesAsync(string stream, long from = 0)
-        => [.. (await Task.WhenAll(StreamsOf(stream).Select(key => Database.StreamRangeAsync(key, minId: from))))
-            .SelectMany(entries => entries).Select(e => e.Values.ToDictionary(v => (string)v.Name!, v => (string)v.Value!))];
+    /// <summary>Returns the fields of an event that requests another email about a confirmed order.</summary>
+    public async Task<NameValueEntry[]> NewMailRequestAsync(string orderId, string subject)
+        => [.. Assert.Single(await EntriesAsync(Mails, orderId)).Values.Select(field => field.Name == "subject" ? new(field.Name, subject)
+            : field.Name == "event_id" ? new(field.Name, $"{Guid.NewGuid()}") : field)];
 
-    /// <summary>
-    /// Waits until the order is confirmed and the email is sent. Then checks that there is exactly one event, one email request and one
-    /// email. Checking only the email would not be enough, because a second email overwrites the first one's file.
-    /// </summary>
-    public async Task AssertConfirmedAndMailedOnceAsync(string orderId, TimeSpan? bound = null)
+    public async Task<IReadOnlyList<string>> KeysAsync(string pattern)
     {
-        await WaitForStatusAsync(orderId, "confirmed", bound);
-        var mail = await WaitForMailAsync(orderId, bound);
-        Assert.StartsWith($"{orderId}-confirmed@", mail.MessageId, StringComparison.Ordinal);
-        Assert.Single(await EntriesAsync(OrderEvents, orderId));
-        Assert.Single(await EntriesAsync(Mails, orderId));
+        List<string> keys = [];
+        foreach (var primary in Database.Multiplexer.GetServers().Where(s => s is { IsConnected: true, IsReplica: false }))
+        {
+            keys.AddRange(await primary.KeysAsync(pattern: pattern, pageSize: 1000).Select(key => (string)key!).ToListAsync());
+        }
+        return [.. keys.Distinct()];
     }
 
-    /// <summary>Performs the same checks for many orders, but reads all emails and entries only once.</summary>
-    public async Task AssertConfirmedAndMailedOnceAsync(IReadOnlyCollection<string> orderIds, TimeSpan? bound = null)
+    /// <summary>Waits until orders are confirmed and mailed. Checks that each has one event, one email request and one email.</summary>
+    public async Task AssertConfirmedAndMailedOnceAsync(params IEnumerable<string> orderIds)
     {
         foreach (var orderId in orderIds)
         {
-            await WaitForStatusAsync(orderId, "confirmed", bound);
+            await WaitForStatusAsync(orderId, "confirmed");
+            Assert.EndsWith("is confirmed", (await WaitForMailAsync(orderId)).Subject, StringComparison.Ordinal);
+            Assert.Single(await EntriesAsync(OrderEvents, orderId));
+            Assert.Single(await EntriesAsync(Mails, orderId));
         }
-        await WaitUntilSettledAsync(bound);
-        var mails = ReadMails().Values.ToLookup(mail => mail.Headers["X-Order-Id"]);
-        var entries = (await EntriesAsync(OrderEvents)).ToLookup(e => e.GetValueOrDefault("order_id"));
-        var requests = (await EntriesAsync(Mails)).ToLookup(e => e.GetValueOrDefault("order_id"));
-        Assert.All(orderIds, orderId =>
-        {
-            Assert.StartsWith($"{orderId}-confirmed@", Assert.Single(mails[orderId]).MessageId, StringComparison.Ordinal);
-            Assert.Single(entries[orderId]);
-            Assert.Single(requests[orderId]);
-        });
     }
 
     /// <summary>
@@ -284,8 +360,7 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Waits until every group has acknowledged all events that exist now. Ignores events that other tests append later.</summary>
     public async Task WaitUntilSettledAsync(TimeSpan? bound = null)
     {
-        // Waits for the topics in this order, because the handlers of the first two topics publish events to the last one.
-        foreach (var stream in new[] { OrderEvents, PaymentResults, Mails }.SelectMany(StreamsOf))
+        foreach (var stream in Streams.SelectMany(StreamsOf))
         {
             var last = (await Database.StreamRangeAsync(stream, count: 1, messageOrder: Order.Descending))
                 .Select(e => (string)e.Id!).FirstOrDefault();
@@ -330,6 +405,12 @@ public sealed class ShopSystem : IAsyncDisposable
 
     private static HttpClient Client(string url) => ShopKeys.NewClient(new Uri(url), LongBound);
 
+    private Partitions PartitionsOf(string stream) => stream == OverdueReservations ? Partitions.Products : Partitions.Orders;
+
+    // In production, the endpoint for the payment provider's reports does the same.
+    private Task ReportPaymentAsync(string orderId, bool isAuthorised)
+        => OrdersInstance.Get<IEventPublisher>().PublishAsync(new AspireRedis.Orders.PaymentResult(orderId, isAuthorised));
+
     private async Task<ServiceInstance> StartAsync(
         string project, string url, IEnumerable<KeyValuePair<string, string?>> settings, bool asProcess = false)
     {
@@ -338,7 +419,8 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             environment[name] = value;
         }
-        var instance = await ServiceInstance.StartAsync(project, environment, Client(url), asProcess);
+        var instance = await ServiceInstance.StartAsync(project, environment, Client(url), asProcess, _gateway is null ? null
+            : host => host.ConfigureTestServices(services => services.AddSingleton<IPaymentGateway>(_gateway)));
         _instances.Add(instance);
         return instance;
     }

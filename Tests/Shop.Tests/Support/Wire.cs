@@ -28,8 +28,12 @@ public sealed record OrderStateLine(string Sku, int Quantity, decimal UnitPrice)
 
 public sealed record ProductState(string Sku, string Name, decimal Price, int Available);
 
+public sealed record StockState(long OnHand, long Reserved, long Available);
+
 public sealed record ProductPageState(IReadOnlyList<ProductState> Products, string? Next);
 
 public sealed record OrderPageState(IReadOnlyList<OrderState> Orders, string? Next);
 
 public sealed record SalesState(string Sku, long UnitsSold);
+
+public sealed record Mail(string OrderId, string MessageId, string To, string Subject, string Text);

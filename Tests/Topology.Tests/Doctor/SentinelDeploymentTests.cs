@@ -122,9 +122,9 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
         await primary.ExecuteAsync(default, "DEL", "unread");
 
-        await primary.ExecuteAsync(default, "XADD", "orders:dead", "*", "reason", "none");
+        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
         Assert.Equal(["dead-letters"], await Examination.OfAsync(fixture.ConnectionString));
-        await primary.ExecuteAsync(default, "DEL", "orders:dead");
+        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
 
         await primary.ExecuteAsync(default, "EVAL", "for i = 1, 10000 do redis.call('XADD', KEYS[1], i .. '-0', 'a', 'b') end", "1", "endless");
         Assert.Equal(["endless-stream"], await Examination.OfAsync(fixture.ConnectionString));
@@ -164,14 +164,14 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     public async Task Examination_changes_nothing_in_the_deployment()
     {
         var primary = Redis[Redis.Topology.Primary];
-        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "orders:dead", "readers", "$", "MKSTREAM");
-        await primary.ExecuteAsync(default, "XADD", "orders:dead", "*", "reason", "none");
+        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "events:order-placed:{default}:dead", "readers", "$", "MKSTREAM");
+        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
         var before = await StateAsync();
 
         Assert.NotEmpty(await Examination.OfAsync(fixture.ConnectionString));
 
         Assert.Equal(before, await StateAsync());
-        await primary.ExecuteAsync(default, "DEL", "orders:dead");
+        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
 
         async Task<List<string?>> StateAsync()
         {

@@ -125,7 +125,7 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
             isInvalid = steps.Keys.Length == 0
                 && response.Status is StatusCodes.Status400BadRequest or StatusCodes.Status415UnsupportedMediaType;
             return isInvalid || response.Status is >= 500 or StatusCodes.Status408RequestTimeout or StatusCodes.Status429TooManyRequests
-                ? response : await KeepAsync(id, claim, response, steps.Keys, options).ConfigureAwait(false);
+                ? response : await KeepAsync(id, claim, response, steps.Keys, lease, options).ConfigureAwait(false);
         }
         catch (BadHttpRequestException) when (steps.Keys.Length == 0)
         {
@@ -167,7 +167,7 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
 
     /// <summary>Stores a response. Returns an earlier one instead if a concurrent request has stored it in the meantime.</summary>
     private async Task<IResult> KeepAsync(
-        string id, IdempotencyClaim claim, StoredResponse response, string[] steps, IdempotencyOptions options)
+        string id, IdempotencyClaim claim, StoredResponse response, string[] steps, ILease lease, IdempotencyOptions options)
     {
         var period = (response.Status >= 400 ? options.ErrorRetentionPeriod : null) ?? options.RetentionPeriod;
         try
@@ -180,8 +180,9 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
             var answer = new IdempotencyAnswer(response, steps, period);
             if (period < options.RetentionPeriod)
             {
-                // The claim must not outlive the answer. Otherwise, a later request would resume this one.
-                await store.WriteAsync(tx => tx.Set(id, claim, period)).ConfigureAwait(false);
+                // The claim must not outlive the answer. Otherwise, a later request would resume this one. Without the lease, a
+                // repetition may have succeeded meanwhile, and its claim must not expire early.
+                await store.WriteAsync(tx => tx.Set(id, claim, period), new() { Leases = [lease] }).ConfigureAwait(false);
             }
             return ResultOf(await GetOrSetAsync(CurrentId, answer, period, CancellationToken.None).ConfigureAwait(false));
         }

@@ -42,7 +42,7 @@ public static class RateLimitPolicyExtensions
         {
             var limit = new TokenBucketLimit { Policy = policy.Key, TokenLimit = 0, TokensPerPeriod = 0 };
             policy.Bind(limit);
-            builder.Services.AddOptions<RateLimiterOptions>().Configure<RedisRateLimiters>((options, limiters) =>
+            builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
             {
                 Check(limit, policy.Path, limiters);
                 options.AddPolicy(policy.Key, context
@@ -54,7 +54,7 @@ public static class RateLimitPolicyExtensions
     }
 
     /// <exception cref="InvalidOperationException">A setting is missing or out of range.</exception>
-    private static void Check(TokenBucketLimit limit, string section, RedisRateLimiters limiters)
+    private static void Check(TokenBucketLimit limit, string section, IRateLimiters limiters)
     {
         try
         {

@@ -19,10 +19,6 @@ namespace AspireRedis.Coordination;
 /// write that may already have been applied is retried only if its script is <see cref="RedisScript.Repeatable"/>.
 /// </para>
 /// <para>
-/// A repeatable script must write something each time it runs, even if an earlier attempt has already done the work. Otherwise, Redis 7.2
-/// and later acknowledge the retry immediately, even if no replica has the first write.
-/// </para>
-/// <para>
 /// When a replica fails, writes throw <see cref="NotDurableException"/> until the other servers notice the failure. This takes about a
 /// second longer than the Sentinel setting <c>down-after-milliseconds</c>, or <c>cluster-node-timeout</c> in a cluster.
 /// </para>
@@ -31,13 +27,12 @@ namespace AspireRedis.Coordination;
 /// https://redis.io/docs/latest/commands/wait/.
 /// </para>
 /// </remarks>
-public sealed class DurableWriter : IAsyncDisposable
+internal sealed class DurableWriter : IAsyncDisposable
 {
     private readonly RedisDeployment _deployment;
     private readonly DurableWriterOptions _options;
     private readonly ConcurrentDictionary<RedisPrimary, CommitQueue> _queues = new();
     private readonly ConcurrentDictionary<RedisPrimary, IStandbyAcknowledger> _standbys = new();
-    private readonly ConcurrentDictionary<(string Script, Durability Level, int Keys, int Arguments), ScriptGroup> _batches = new();
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationToken _stopped;
 
@@ -106,41 +101,6 @@ public sealed class DurableWriter : IAsyncDisposable
     }
 
     /// <summary>
-    /// Combines concurrent calls of the same script into one command, and waits until the write has reached the requested durability. Each
-    /// call waits about 5 ms for other calls, so use this method for background work, such as event handlers.
-    /// </summary>
-    /// <remarks>
-    /// The script receives the keys and arguments of up to 64 calls, one call after another. In a Redis Cluster, only calls for the same
-    /// slot are combined. If the script fails, each call is retried separately, so that one invalid call does not make the others fail.
-    /// Concurrent calls can be applied in any order.
-    /// </remarks>
-    /// <param name="script">The script, which must be <see cref="RedisScript.Repeatable"/>. Its result is ignored.</param>
-    /// <param name="keys">The keys of this call. There must be at least one.</param>
-    /// <param name="arguments">The arguments of this call.</param>
-    /// <param name="durability">The level of durability.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled write may still be applied.</param>
-    /// <exception cref="ArgumentException">The script is not repeatable, or the keys are in different slots of a cluster.</exception>
-    /// <inheritdoc cref="EvaluateAsync" path="/exception"/>
-    public async Task WriteBatchedAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, CancellationToken cancellationToken)
-    {
-        ArgumentNullException.ThrowIfNull(script);
-        ArgumentNullException.ThrowIfNull(arguments);
-        if (!script.Repeatable)
-        {
-            throw new ArgumentException(
-                $"The script '{script.Name}' must be repeatable, because the calls of a failed batch run again.", nameof(script));
-        }
-        // Rejects invalid keys before they join a batch.
-        _deployment.PrimaryOf(keys);
-        cancellationToken.ThrowIfCancellationRequested();
-        // A call with a different number of values goes into a separate batch. Otherwise, it would shift the values of all later calls.
-        var group = _batches.GetOrAdd((script.Hash, durability, keys.Length, arguments.Length), _ => new ScriptGroup(script,
-            (allKeys, allArguments) => new(EvaluateAsync(script, allKeys, allArguments, durability, CancellationToken.None))));
-        await group.CallAsync(_deployment, keys, arguments).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>
     /// Works like <see cref="EvaluateAsync"/> for levels above <see cref="Durability.Memory"/>, but uses the caller's span.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -181,6 +141,10 @@ public sealed class DurableWriter : IAsyncDisposable
         {
             throw refused;
         }
+        catch (RedisOutcomeUnknownException e) when (guard?.Translate(e.InnerException!) is { } refused)
+        {
+            throw new RedisOutcomeUnknownException(refused);
+        }
     }
 
     private CommitQueue QueueOf(RedisPrimary primary)
@@ -215,38 +179,5 @@ public sealed class DurableWriter : IAsyncDisposable
             await standby.DisposeAsync().ConfigureAwait(false);
         }
         _stopping.Dispose();
-    }
-}
-
-/// <summary>The options for <see cref="DurableWriter"/>.</summary>
-public sealed class DurableWriterOptions
-{
-    /// <summary>
-    /// Gets or sets the minimum number of replicas that must acknowledge a write. The default is 1. With Sentinels or in a cluster, every
-    /// replica that could be promoted must acknowledge the write too.
-    /// </summary>
-    public int Replicas { get; set; } = 1;
-
-    /// <summary>Gets or sets the maximum time to wait for the replicas. The default is 1 s, and the allowed range is 1 ms to 1
-    /// hour.</summary>
-    public TimeSpan AcknowledgeTimeout { get; set; } = TimeSpan.FromSeconds(1);
-
-    /// <summary>
-    /// Gets or sets the maximum time for retries while no primary is available. The default is 5 s, which covers a failover if
-    /// <c>down-after-milliseconds</c> is 2000. Zero disables retries, and the maximum is 30 days.
-    /// </summary>
-    public TimeSpan RetryTimeout { get; set; } = RedisPrimary.RetryTimeout;
-
-    /// <summary>
-    /// Gets or sets the maximum number of writes that share one <c>WAIT</c> command. The default is 256, and the maximum is 10,000.
-    /// </summary>
-    public int MaxBatch { get; set; } = 256;
-
-    internal void Validate()
-    {
-        OptionRange.Check(Replicas, 1, int.MaxValue);
-        OptionRange.CheckTime(AcknowledgeTimeout, TimeSpan.FromMilliseconds(1), OptionRange.MaxReplyTime);
-        OptionRange.CheckTime(RetryTimeout, TimeSpan.Zero);
-        OptionRange.Check(MaxBatch, 1, 10_000);
     }
 }

@@ -7,7 +7,7 @@ local function is_event(stream, id, event_id)
   for i = 1, #fields, 2 do
     if fields[i] == 'event_id' then return fields[i + 1] == event_id end
   end
-  -- StreamMessage uses this event id for entries that have none.
+  -- Consumers use this event id for entries that have none.
   return event_id == stream .. ':' .. id
 end
 -- Returns false if the entry contains another event. A durable event's entry survives a failover, so pass '' as its event id to

@@ -1,40 +1,17 @@
 using System.Globalization;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>
-/// Shows which client holds a lease from a <see cref="RedisLeaseProvider"/>, and how many callers are waiting for it. Use this class only
-/// for monitoring, because the result may be out of date by the time you receive it.
-/// </summary>
-/// <remarks>
-/// The inspector only reads data, so it also works in a standby region. After a hand-off within a process, it may report the former holder
-/// until the next renewal or release. Safe for concurrent use.
-/// </remarks>
-public sealed class LeaseInspector
+/// <inheritdoc cref="ILeaseInspector"/>
+internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspector
 {
     private static readonly RedisScript s_describe = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
 
-    private readonly RedisDeployment _deployment;
-
-    /// <summary>Initializes a new instance, which connects to Redis on first use.</summary>
-    public LeaseInspector(RedisDeployment deployment)
-    {
-        ArgumentNullException.ThrowIfNull(deployment);
-        _deployment = deployment;
-    }
-
-    /// <summary>Returns the state of a lease.</summary>
-    /// <param name="resource">The name of the lease.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="ArgumentException">The name is not a valid lease name.</exception>
-    /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
-    /// <exception cref="RedisServerException">The key contains something other than a lease.</exception>
     public async Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
     {
         LeaseKeys.Validate(resource);
         var keys = LeaseKeys.Of(resource);
-        var reply = await _deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
+        var reply = await deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
             .ConfigureAwait(false);
         var (value, left) = ((string)reply[0]!, (long)reply[1]);
         // A client that does not use this library stores a value without a fencing token.
@@ -45,11 +22,6 @@ public sealed class LeaseInspector
             value.Length == 0 || left < 0 ? null : TimeSpan.FromMilliseconds(left), (long)reply[2], ParseToken((string)reply[3]!) ?? 0);
     }
 
-    /// <summary>Returns the states of several leases in a single round trip. The result is not an atomic snapshot.</summary>
-    /// <param name="resources">The names of the leases.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>The states, in the same order as the names.</returns>
-    /// <inheritdoc cref="DescribeAsync(string, CancellationToken)" path="/exception"/>
     public async Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
         IEnumerable<string> resources, CancellationToken cancellationToken = default)
     {
@@ -60,19 +32,3 @@ public sealed class LeaseInspector
     private static long? ParseToken(ReadOnlySpan<char> text)
         => long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var token) ? token : null;
 }
-
-/// <summary>Describes the state of a lease.</summary>
-/// <param name="Resource">The name of the lease.</param>
-/// <param name="Holder">
-/// The id of the holder; null if the lease is free. Ids from the same <see cref="RedisLeaseProvider"/> start with the same 32 characters.
-/// If the holder does not use this library, this is the value that it stored in the key.
-/// </param>
-/// <param name="FencingToken">The fencing token of the holder; null if the lease is free or the holder does not use this library.</param>
-/// <param name="ExpiresIn">The time until the lease expires if it is not renewed; null if the lease is free or never expires.</param>
-/// <param name="Waiting">The number of callers in all processes that are waiting for the lease.</param>
-/// <param name="LastFencingToken">
-/// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller acquires the lease or
-/// starts to wait for it. If two results contain the same value, no caller has done either in the meantime.
-/// </param>
-public sealed record LeaseStatus(
-    string Resource, string? Holder, long? FencingToken, TimeSpan? ExpiresIn, long Waiting, long LastFencingToken);

@@ -97,7 +97,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         if (durability != Durability.Memory && _durable is null)
         {
             throw new ArgumentException(
-                $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Durability)} requires a {nameof(DurableWriter)}, but this provider has none.");
+                $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Durability)} must be Memory for shared leases and semaphores.");
         }
     }
 

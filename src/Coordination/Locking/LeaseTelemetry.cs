@@ -23,8 +23,8 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     private static readonly Histogram<double> s_hold = CoordinationDiagnostics.Duration(
         "redis.lock.hold.duration", "Time for which leases were held.");
 
-    private static readonly UpDownCounter<long> s_waiters = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.lock.waiters", "{waiter}", "Callers in this process that are waiting for a lease.");
+    private static readonly Counter<long> s_contentions = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.lock.contentions", "{contention}", "Callers that had to wait for a lease.");
 
     private static readonly Counter<long> s_lost = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.lock.lost", "{lease}", "Leases that were lost while they were held.");
@@ -36,6 +36,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     private static readonly KeyValuePair<string, object?> s_remote = new("redis.lock.handover.scope", "server");
 
     private readonly KeyValuePair<string, object?> _kind = new("redis.lock.kind", kind);
+    private readonly WaiterCount _waiters = WaiterCount.Of(kind);
 
     private bool _hasBegun;
 
@@ -92,12 +93,13 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
 
     public void WaitStarted(Activity? activity, int? position)
     {
-        s_waiters.Add(1, _kind);
+        s_contentions.Add(1, _kind);
+        _waiters.Add(1);
         activity?.AddEvent(new ActivityEvent("lease.contended"));
         activity?.SetTag("redis.lock.queue_position", position);
     }
 
-    public void WaitEnded() => s_waiters.Add(-1, _kind);
+    public void WaitEnded() => _waiters.Add(-1);
 
     /// <param name="isLocal">true if the lease was handed off in memory; false if it was handed off by Redis.</param>
     public void HandedOff(bool isLocal) => s_handoffs.Add(1, _kind, isLocal ? s_local : s_remote);

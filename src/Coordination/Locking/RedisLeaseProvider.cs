@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -19,21 +20,24 @@ namespace AspireRedis.Coordination;
 public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
 {
     private readonly LeaseQueue _queue;
+    private readonly DurableWriter? _ownWriter;
 
     /// <summary>Initializes a new instance, which connects to Redis on first use.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
     /// <param name="clock">The clock that measures timeouts and the expiry of leases; null for the system clock.</param>
     /// <param name="logger">The logger; null to disable logging.</param>
-    /// <param name="durable">
-    /// The writer that waits for replicas. It is required only if you set <see cref="LeaseOptions.Durability"/>.
-    /// </param>
-    public RedisLeaseProvider(
-        RedisDeployment deployment, TimeProvider? clock = null, ILogger<RedisLeaseProvider>? logger = null, DurableWriter? durable = null)
+    public RedisLeaseProvider(RedisDeployment deployment, TimeProvider? clock = null, ILogger<RedisLeaseProvider>? logger = null)
+        : this(deployment, null, clock, logger)
+    {
+    }
+
+    internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
     {
         ArgumentNullException.ThrowIfNull(deployment);
         _queue = new LeaseQueue(
             deployment, new LeaseScript(deployment), clock ?? TimeProvider.System,
-            new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance), durable);
+            new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance),
+            shared ?? (_ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()))));
     }
 
     internal LeaseQueue Queue => _queue;
@@ -59,5 +63,12 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     /// Ends all waits with an <see cref="ObjectDisposedException"/>. Holders keep their leases and must still release them. Until then, the
     /// provider continues to renew the leases. The connection stays open.
     /// </summary>
-    public ValueTask DisposeAsync() => _queue.DisposeAsync();
+    public async ValueTask DisposeAsync()
+    {
+        await _queue.DisposeAsync().ConfigureAwait(false);
+        if (_ownWriter is not null)
+        {
+            await _ownWriter.DisposeAsync().ConfigureAwait(false);
+        }
+    }
 }

@@ -39,8 +39,12 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
         RedisKey key = $"{name}:partitions";
-        var stored = (string?)await deployment.EvaluateAsync(s_store, [key], store ? [_text] : [], cancellationToken).AsReadAsync()
-            .ConfigureAwait(false);
+        // A standby region rejects scripts, but must still serve reads.
+        var stored = store
+            ? (string?)await deployment.EvaluateAsync(s_store, [key], [_text], cancellationToken).AsReadAsync().ConfigureAwait(false)
+            : (string?)await deployment.RunAsync(
+                key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+                .AsReadAsync().ConfigureAwait(false);
         if (stored is not null && stored != _text)
         {
             throw new PartitionException($"'{name}' has {stored} in Redis, but this process uses {_text}. Configure the same partitions "

@@ -26,7 +26,7 @@ public enum RateLimitSource
 }
 
 /// <summary>
-/// Contains the metadata names of leases from <see cref="RedisRateLimiters"/>. Leases of rejected callers can also have
+/// Contains the metadata names of leases from <see cref="IRateLimiters"/>. Leases of rejected callers can also have
 /// <see cref="MetadataName.RetryAfter"/>.
 /// </summary>
 public static class RateLimitMetadata

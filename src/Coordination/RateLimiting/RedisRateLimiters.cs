@@ -8,26 +8,8 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.RateLimiting;
 
-/// <summary>
-/// Creates rate limiters that all processes share. The limiters derive from <see cref="RateLimiter"/>, so you can use them with the ASP.NET
-/// Core rate limiting middleware. This class and its limiters are safe for concurrent use.
-/// </summary>
-/// <remarks>
-/// <para>
-/// Each decision runs one Redis script and takes at most <see cref="RedisRateLimit.DecisionTimeout"/>. After a failure, the limiters do not
-/// call Redis again for half a second. A cancelled or timed-out call may use up permits, but it never lets callers exceed the limit.
-/// </para>
-/// <para>
-/// <c>AttemptAcquire</c> blocks a thread until Redis replies. The ASP.NET Core middleware calls it for each request, and calls
-/// <c>AcquireAsync</c> only after a rejection. Processing the replies needs thread pool threads too. The first call to
-/// <c>AttemptAcquire</c> therefore raises the pool's minimum number of threads by 200, unless the application has configured this minimum.
-/// Set <see cref="TimedRateLimit.BlockSize"/> to avoid most of these blocking calls.
-/// </para>
-/// <para>
-/// A failover can lose Redis's record of the most recent permits. In the worst case, callers can then use the whole limit a second time.
-/// </para>
-/// </remarks>
-public sealed class RedisRateLimiters : IAsyncDisposable
+/// <inheritdoc cref="IRateLimiters"/>
+public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
 {
     private const int MaxPlainPartition = 100;
 
@@ -56,11 +38,7 @@ public sealed class RedisRateLimiters : IAsyncDisposable
         _leaseTelemetry = new LeaseTelemetry("ratelimit", _logger);
     }
 
-    /// <summary>Creates a limiter for one partition. The partition's state stays in Redis after the limiter is disposed.</summary>
-    /// <param name="limit">The limit.</param>
-    /// <param name="partition">The partition name, for example a customer id. Any text is allowed. Metrics do not include the name.</param>
-    /// <exception cref="ArgumentException">An option is out of range. The message names the option.</exception>
-    /// <exception cref="ObjectDisposedException">This object is disposed.</exception>
+    /// <inheritdoc/>
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
         ArgumentNullException.ThrowIfNull(limit);
@@ -83,11 +61,7 @@ public sealed class RedisRateLimiters : IAsyncDisposable
         };
     }
 
-    /// <summary>
-    /// Returns a partition for <c>AddPolicy</c> or <c>PartitionedRateLimiter.Create</c>. .NET creates its limiter on first use and disposes
-    /// it after a few idle seconds.
-    /// </summary>
-    /// <inheritdoc cref="Create" path="/param"/>
+    /// <inheritdoc/>
     public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
     {
         ArgumentNullException.ThrowIfNull(limit);
@@ -95,11 +69,7 @@ public sealed class RedisRateLimiters : IAsyncDisposable
         return RateLimitPartition.Get(partition, key => Create(limit, key));
     }
 
-    /// <summary>Creates a limiter that applies the limit separately to each partition, for example to each customer.</summary>
-    /// <typeparam name="TResource">The type of the rate-limited resource, for example a request.</typeparam>
-    /// <param name="limit">The limit.</param>
-    /// <param name="partition">A function that returns the name of a resource's partition.</param>
-    /// <inheritdoc cref="Create" path="/exception"/>
+    /// <inheritdoc/>
     public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
     {
         ArgumentNullException.ThrowIfNull(limit);

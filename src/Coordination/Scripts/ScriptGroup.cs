@@ -25,17 +25,10 @@ namespace AspireRedis.Coordination;
 /// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies, or just the reply
 /// if there is only one call. All calls must have the same number of keys and the same number of arguments.
 /// </param>
-/// <param name="write">
-/// The function that sends a group, or null to use the shared connection. If it is set, each call waits briefly for others to join the
-/// group, and the script does not have to return replies.
-/// </param>
-internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValue[], ValueTask<RedisResult>>? write = null)
-    : IThreadPoolWorkItem
+internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 {
     // A group of this size keeps the server busy for about 0.3 ms.
     private const int MaxCalls = 64;
-
-    private static readonly TimeSpan s_writeDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly ConcurrentQueue<Call> _queue = new();
     private int _underWay;
@@ -77,7 +70,7 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
 
     private ValueTask<RedisResult> QueueAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
     {
-        if (Interlocked.Increment(ref _underWay) == 1 && write is null)
+        if (Interlocked.Increment(ref _underWay) == 1)
         {
             return CallAloneAsync(deployment, keys, arguments);
         }
@@ -88,19 +81,11 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
     }
 
     private ValueTask<RedisResult> RunAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
-        => write?.Invoke(keys, arguments) ?? deployment.PrimaryOf(keys).RunWithRetriesAsync(script, keys, arguments);
+        => deployment.PrimaryOf(keys).RunWithRetriesAsync(script, keys, arguments);
 
     private void Schedule()
     {
-        if (Interlocked.Exchange(ref _scheduled, 1) == 1)
-        {
-            return;
-        }
-        if (write is not null && _queue.Count < MaxCalls)
-        {
-            Task.Delay(s_writeDelay).ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(Execute);
-        }
-        else
+        if (Interlocked.Exchange(ref _scheduled, 1) == 0)
         {
             // In the global queue, this runs after work that is already queued, which can add more calls to the group.
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
@@ -133,13 +118,13 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
             var replies = await RunAsync(calls[0].Deployment, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
             for (var i = 0; i < calls.Count; i++)
             {
-                Complete(calls[i], write is null ? replies[i] : replies);
+                Complete(calls[i], replies[i]);
             }
         }
         catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
             // The group was refused as a whole, for example because the user has no permission for one of its keys.
-            calls.ForEach(call => _ = SendAloneAsync(call, mayHaveRun: write is not null));
+            calls.ForEach(call => _ = SendAloneAsync(call));
         }
         catch (Exception e)
         {
@@ -168,7 +153,7 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
         }
     }
 
-    private async Task SendAloneAsync(Call call, bool mayHaveRun = false)
+    private async Task SendAloneAsync(Call call)
     {
         try
         {
@@ -176,8 +161,7 @@ internal sealed class ScriptGroup(RedisScript script, Func<RedisKey[], RedisValu
         }
         catch (Exception e)
         {
-            call.Completion.SetException(
-                mayHaveRun && e is (RedisUnavailableException or RegionNotActiveException) ? new RedisOutcomeUnknownException(e) : e);
+            call.Completion.SetException(e);
         }
     }
 

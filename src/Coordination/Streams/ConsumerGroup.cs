@@ -22,11 +22,7 @@ internal sealed class ConsumerGroup(
     private readonly HandledTypes? _handledTypes
         = stream.IsShared ? new(deployment, stream.Parts[0].Key, options.Group, routes.Select(route => route.EventName)) : null;
 
-    public ConsumerGroupRegistration Registration
-        => new(stream.Name, options.Group) { Streams = [.. stream.Parts.Select(part => part.Key)] };
-
-    public Func<CancellationToken, Task> CheckPartitionsAsync { get; init; }
-        = token => stream.Layout.EnsureAsync(deployment, store: true, token).AsTask();
+    public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
 
     /// <summary>
     /// Prepares the group before the host starts, so that it misses no event that the host publishes. If Redis is unavailable,
@@ -43,9 +39,8 @@ internal sealed class ConsumerGroup(
         }
         if (options.StartAt == StartPosition.End)
         {
-            var groups = new StreamGroups(deployment);
-            Task creating = Task.WhenAll(
-                stream.Parts.Select(part => groups.CreateAsync(part.Key, options.Group, options.StartAt, cancellationToken)));
+            Task creating = Task.WhenAll(stream.Parts.Select(
+                part => RedisConsumerGroups.CreateAsync(deployment, part, options.Group, options.StartAt, cancellationToken)));
             await creating.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -74,11 +69,11 @@ internal sealed class ConsumerGroup(
     {
         try
         {
-            await CheckPartitionsAsync(cancellationToken).ConfigureAwait(false);
+            await stream.Layout.EnsureAsync(deployment, store: true, cancellationToken).ConfigureAwait(false);
             await (_handledTypes?.AnnounceAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
             return true;
         }
-        catch (Exception e) when (e is not (PartitionException or StreamPartitionsException))
+        catch (Exception e) when (e is not PartitionException)
         {
             logger.Log(cancellationToken.IsCancellationRequested ? LogLevel.None : level,
                 "Group {Group} of {Stream} cannot start yet and keeps trying: {Reason}", options.Group, stream.Name, e.Message);
@@ -111,10 +106,4 @@ internal sealed class ConsumerGroup(
 }
 
 /// <summary>A consumer group that this host runs. Health checks and the endpoints for operators use these registrations.</summary>
-/// <param name="Stream">The key of the topic.</param>
-/// <param name="Group">The name of the group.</param>
-internal sealed record ConsumerGroupRegistration(string Stream, string Group)
-{
-    /// <summary>Gets the keys of the streams: one for each partition, or only <see cref="Stream"/>.</summary>
-    public IReadOnlyList<string> Streams { get; init; } = [Stream];
-}
+internal sealed record ConsumerGroupRegistration(string Stream, string Group);

@@ -38,7 +38,7 @@ internal sealed class ConsumerGroupService : BackgroundService
             _groups.Add(ActivatorUtilities.CreateInstance<ConsumerGroup>(
                 services, group.Key.Stream, routes, options, services.GetRequiredService<ILogger<ConsumerGroup>>()));
         }
-        Registrations = [.. _groups.Select(group => group.Registration), .. services.GetServices<ConsumerGroupRegistration>()];
+        Registrations = [.. _groups.Select(group => group.Registration)];
     }
 
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }

@@ -14,20 +14,32 @@ internal sealed class EventTypes
     private readonly TimeSpan _retentionPeriod;
 
     /// <exception cref="InvalidOperationException">The options of an event type are invalid.</exception>
-    public EventTypes(IReadOnlyDictionary<Type, EventOptions> configured, JsonSerializerOptions json, TimeSpan retentionPeriod)
+    public EventTypes(
+        IReadOnlyDictionary<Type, EventOptions> configured, JsonSerializerOptions json, TimeSpan retentionPeriod, IEnumerable<Type> handled)
     {
         (_configured, _json, _retentionPeriod) = (configured, json, retentionPeriod);
-        foreach (var type in configured.Keys)
+        foreach (var type in configured.Keys.Concat(handled))
         {
             Of(type);
         }
     }
 
-    /// <summary>Gets the streams that were configured or used so far.</summary>
+    /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
     /// <summary>Returns the description of a type. A type without options belongs to its nearest base class that has some.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
+
+    /// <summary>Returns the partitions of a stream. An unknown stream must be in the default partition.</summary>
+    /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
+    public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(
+        string stream, RedisDeployment deployment, CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(stream);
+        var found = _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
+        await found.Layout.EnsureAsync(deployment, store: false, cancellationToken).ConfigureAwait(false);
+        return found.Parts;
+    }
 
     private static string StreamNameOf(Type type, EventOptions options) => options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
 

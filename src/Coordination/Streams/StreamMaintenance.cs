@@ -60,7 +60,7 @@ internal sealed class StreamMaintenance(
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
-        var groups = await new StreamGroups(deployment).NamesAsync(part.Key, stopping).ConfigureAwait(false);
+        var groups = await RedisConsumerGroups.NamesAsync(deployment, part, stopping).ConfigureAwait(false);
         Forget(part, _sampled.GetValueOrDefault(part, []).Except(groups));
         _sampled[part] = groups;
         foreach (var group in groups)
@@ -78,7 +78,7 @@ internal sealed class StreamMaintenance(
                 removed, part.Key, stream.RetentionPeriod);
         }
         if (stream.DeadLetterRetentionPeriod is { } period
-            && await new DeadLetters(deployment).RemoveOlderAsync(part.Key, period, null, stopping).ConfigureAwait(false)
+            && await new StreamTrimmer(deployment).TrimDeadLettersAsync(part.Key, period, stopping).ConfigureAwait(false)
             is > 0 and var deleted)
         {
             logger.LogWarning("Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.", deleted, part.Key, period);

@@ -3,8 +3,6 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
@@ -14,7 +12,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal static class StreamMetrics
 {
-    private static readonly ConcurrentDictionary<(StreamPart Part, string Group), StreamGroupStatus> s_groups = new();
+    private static readonly ConcurrentDictionary<(StreamPart Part, string Group), ConsumerGroupStatus> s_groups = new();
 
     public static readonly Counter<long> DeadLettered = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.dead_lettered", "{message}", "Entries moved to the dead letters.");
@@ -63,7 +61,7 @@ internal static class StreamMetrics
 
     public static TagList Tags(StreamPart part, string? group = null)
     {
-        var tags = new TagList { { "messaging.system", "redis" }, { "messaging.destination.name", part.Topic } };
+        var tags = new TagList { { "messaging.system", "redis" }, { "messaging.destination.name", part.Stream } };
         if (group is not null)
         {
             tags.Add("messaging.consumer.group.name", group);
@@ -86,7 +84,7 @@ internal static class StreamMetrics
         tags.Add("messaging.operation.type", "send");
         tags.Add("messaging.operation.name", "XADD");
         tags.Add("messaging.message.id", eventId);
-        return CoordinationDiagnostics.StartDetached($"send {part.Topic}", ActivityKind.Producer, Activity.Current, tags);
+        return CoordinationDiagnostics.StartDetached($"send {part.Stream}", ActivityKind.Producer, Activity.Current, tags);
     }
 
     /// <summary>
@@ -103,7 +101,7 @@ internal static class StreamMetrics
     /// <summary>Samples the state of a group. The gauges report it until <see cref="Forget"/> is called.</summary>
     public static async Task SampleAsync(RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
     {
-        if (await new StreamGroups(deployment).DescribeAsync(part.Key, group, cancellationToken).ConfigureAwait(false) is { } status)
+        if (await RedisConsumerGroups.DescribeAsync(deployment, part, group, cancellationToken).ConfigureAwait(false) is { } status)
         {
             s_groups[(part, group)] = status;
         }
@@ -115,7 +113,7 @@ internal static class StreamMetrics
         => s_groups.GroupBy(g => g.Key.Part)
             .Select(groups => new Measurement<long>(groups.Max(g => g.Value.DeadLetters), Tags(groups.Key)));
 
-    private static IEnumerable<Measurement<TValue>> Observe<TValue>(Func<StreamGroupStatus, TValue?> value)
+    private static IEnumerable<Measurement<TValue>> Observe<TValue>(Func<ConsumerGroupStatus, TValue?> value)
         where TValue : struct
     {
         foreach (var ((part, group), status) in s_groups)
@@ -124,46 +122,6 @@ internal static class StreamMetrics
             {
                 yield return new Measurement<TValue>(known, Tags(part, group));
             }
-        }
-    }
-}
-
-/// <summary>
-/// Samples every group of a stream, even if this process does not run its consumers. Otherwise, the backlog of a group would go unnoticed
-/// if all its consumers have stopped.
-/// </summary>
-internal sealed class StreamMonitor(RedisDeployment deployment, StreamPart part, TimeProvider clock, ILogger<StreamMonitor> logger)
-    : BackgroundService
-{
-    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
-
-    private IReadOnlyList<string> _known = [];
-
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
-    {
-        // The connection already logs that Redis is unavailable.
-        await Periodic.RunAsync(s_interval, clock, () => SampleAsync(stoppingToken),
-            e => logger.LogDebug(e, "The groups of {Stream} cannot be sampled at the moment.", part.Key), stoppingToken, startNow: true)
-                .ConfigureAwait(false);
-        Forget(_known);
-    }
-
-    private async Task SampleAsync(CancellationToken stopping)
-    {
-        var names = await new StreamGroups(deployment).NamesAsync(part.Key, stopping).ConfigureAwait(false);
-        foreach (var group in names)
-        {
-            await StreamMetrics.SampleAsync(deployment, part, group, stopping).ConfigureAwait(false);
-        }
-        Forget(_known.Except(names));
-        _known = names;
-    }
-
-    private void Forget(IEnumerable<string> names)
-    {
-        foreach (var group in names)
-        {
-            StreamMetrics.Forget(part, group);
         }
     }
 }

@@ -1,4 +1,5 @@
--- KEYS: stream. ARGV: how long entries are kept, in ms. Removes older entries that every group has handled. Returns their number.
+-- KEYS: stream. ARGV: how long entries are kept, in ms, and '~' or '=' for XTRIM. Removes older entries that every group has handled.
+-- Returns their number.
 --@include entry-ids
 --@include server-ms
 if redis.call('EXISTS', KEYS[1]) == 0 then return 0 end
@@ -14,4 +15,4 @@ for _, group in ipairs(groups) do
   if id_before(needed, bound) then bound = needed end
 end
 -- Removes entries with ids below the bound. With '~', Redis removes only whole blocks, and at most 10,000 entries per call.
-return redis.call('XTRIM', KEYS[1], 'MINID', '~', bound)
+return redis.call('XTRIM', KEYS[1], 'MINID', ARGV[2], bound)

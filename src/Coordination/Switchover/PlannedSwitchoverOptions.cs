@@ -6,10 +6,10 @@ namespace AspireRedis.Coordination.Switchover;
 public sealed record PlannedSwitchoverOptions
 {
     /// <summary>
-    /// Gets the maximum time for which writes are paused. If the switchover takes longer, it fails, and writes continue on the old
+    /// Gets or sets the maximum time for which writes are paused. If the switchover takes longer, it fails, and writes continue on the old
     /// primary. The default is 3 s, and the allowed range is 100 ms to 1 hour.
     /// </summary>
-    public TimeSpan MaxPause { get; init; } = TimeSpan.FromSeconds(3);
+    public TimeSpan MaxPause { get; set; } = TimeSpan.FromSeconds(3);
 
     /// <summary>The maximum lag, in bytes, that a replica may have when a switchover starts.</summary>
     internal const long MaxLagBytes = 1 << 20;

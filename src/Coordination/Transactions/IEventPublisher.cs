@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Publishes events that do not belong to a change of records.</summary>
@@ -11,6 +13,7 @@ public interface IEventPublisher
     /// <param name="message">The event.</param>
     /// <param name="options">The options; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
+    [OverloadResolutionPriority(1)]
     Task PublishAsync<T>(T message, PublishOptions? options = null, CancellationToken cancellationToken = default)
         where T : class;
 

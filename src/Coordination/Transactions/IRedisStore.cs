@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -39,6 +40,7 @@ public interface IRedisStore
     /// <exception cref="NotDurableException">
     /// The primary has committed the transaction, but too few replicas acknowledged it in time. A failover can lose it.
     /// </exception>
+    [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     Task<TResult> TransactAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default);
@@ -48,6 +50,7 @@ public interface IRedisStore
         => TransactAsync(transaction, null, cancellationToken);
 
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    [OverloadResolutionPriority(1)]
     Task TransactAsync(
         Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
 

@@ -9,6 +9,9 @@ internal sealed class ClientFaults(IReadOnlyList<ClientSlot> slots, LiveHistory 
 
     private readonly Random _random = new(seed);
 
+    /// <summary>Gets a value indicating whether the processes record their leases. If not, a fault hits them at any moment.</summary>
+    public bool AimsAtLeases { get; init; } = true;
+
     public int Kills { get; private set; }
 
     public int Freezes { get; private set; }
@@ -62,14 +65,17 @@ internal sealed class ClientFaults(IReadOnlyList<ClientSlot> slots, LiveHistory 
     /// </summary>
     private async Task CatchAsync(ClientSlot slot, bool holding)
     {
-        for (var left = Tries; ; left--)
+        for (var left = AimsAtLeases ? Tries : 0; ; left--)
         {
             var at = HistoryLog.Now;
             await slot.FreezeAsync(CancellationToken.None);
             if (left == 0 || (holding ? history.Holds(slot.Name) : history.Waits(slot.Name) && !history.Holds(slot.Name)))
             {
-                log.Write(new HistoryEvent(at, HistoryEventKind.Frozen) { Process = slot.Name, Detail = holding ? "while it holds a lease"
-                    : "while it waits for a lease" });
+                log.Write(new HistoryEvent(at, HistoryEventKind.Frozen)
+                {
+                    Process = slot.Name,
+                    Detail = !AimsAtLeases ? null : holding ? "while it holds a lease" : "while it waits for a lease",
+                });
                 return;
             }
             slot.Process.Thaw();

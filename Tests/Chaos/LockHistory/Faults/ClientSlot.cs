@@ -1,10 +1,13 @@
-using AspireRedis.Puppet.Contending;
 using AspireRedis.Testing;
 
 namespace AspireRedis.Chaos.LockHistory.Faults;
 
 /// <summary>A slot for a client process. After the process is killed, the slot gets a new process with a new name.</summary>
-internal sealed class ClientSlot(int number, Func<string, int, ClientOptions> options, string directory) : IAsyncDisposable
+/// <param name="number">The number of the slot.</param>
+/// <param name="command">The command of <c>Tests/Puppet</c>.</param>
+/// <param name="arguments">A function that returns the command's arguments for the name of a process.</param>
+/// <param name="directory">The directory for the logs.</param>
+internal sealed class ClientSlot(int number, string command, Func<string, string[]> arguments, string directory) : IAsyncDisposable
 {
     private static readonly TimeSpan s_startBound = TimeSpan.FromSeconds(60);
 
@@ -23,7 +26,7 @@ internal sealed class ClientSlot(int number, Func<string, int, ClientOptions> op
             await _process.DisposeAsync();
         }
         _generation++;
-        _process = PuppetProcess.Start("contend", [options(Name, number).ToJson()], Path.Combine(directory, $"{Name}.log"));
+        _process = PuppetProcess.Start(command, arguments(Name), Path.Combine(directory, $"{Name}.log"));
         await Eventually.TrueAsync(
             () => _process.HasExited ? throw new InvalidOperationException(_process.Output) : history.HasStarted(Name),
             $"client {Name} has started", s_startBound, cancellationToken);

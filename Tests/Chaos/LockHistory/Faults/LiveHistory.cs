@@ -21,7 +21,7 @@ internal sealed class LiveHistory(string directory)
     /// <summary>Returns whether the process is currently waiting for a lease.</summary>
     public bool Waits(string process) => Read(() => _waiting.TryGetValue(process, out var waiting) && waiting.Count > 0);
 
-    /// <summary>Returns the time at which a process or client last acquired a lease, or zero if it never acquired one.</summary>
+    /// <summary>Returns the time at which a process or client last acquired a lease or committed, or zero if it never did.</summary>
     public long LastTurn(string name) => Read(() => _lastTurn.GetValueOrDefault(name));
 
     public IReadOnlyList<HistoryEvent> Events => Read(() => _events.ToArray());
@@ -80,6 +80,9 @@ internal sealed class LiveHistory(string directory)
                 Of(_waiting, e).Remove(e.Attempt!);
                 _lastTurn[e.Process!] = e.At;
                 _lastTurn[e.Detail!] = e.At;
+                break;
+            case HistoryEventKind.Committed:
+                _lastTurn[e.Process!] = e.At;
                 break;
             case HistoryEventKind.GaveUp or HistoryEventKind.Cancelled or HistoryEventKind.Failed:
                 Of(_waiting, e).Remove(e.Attempt!);

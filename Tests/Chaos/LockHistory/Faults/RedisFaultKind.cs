@@ -18,6 +18,12 @@ public enum RedisFaultKind
     /// <summary>Kills a replica.</summary>
     KillReplica,
 
+    /// <summary>Closes the clients' connections several times, after the primary has run their commands and before it replies.</summary>
+    LoseReplies,
+
+    /// <summary>Disconnects the replicas, lets the primary accept writes for a while, and then kills it.</summary>
+    LoseWrites,
+
     /// <summary>Kills one or two of the five Redlock nodes.</summary>
     KillLockNodes,
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Contending;
-using AspireRedis.Chaos.LockHistory.Running;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
 using StackExchange.Redis;
@@ -9,8 +8,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Chaos.LockHistory.Faults;
 
 /// <summary>Injects faults into Redis one at a time. After each fault, waits until the deployment is healthy again.</summary>
-internal sealed class RedisFaults(LocalRedis redis, LockSystem system, IReadOnlyList<string> resources,
-    IReadOnlyList<RedisNode>[] sentinels, IReadOnlyList<ClientSlot> slots, LiveHistory history, HistoryLog log, int seed)
+internal sealed class RedisFaults(
+    LocalRedis redis, IReadOnlyList<RedisFaultKind> faults, IReadOnlyList<ClientSlot> slots, LiveHistory history, HistoryLog log, int seed)
 {
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(200);
 
@@ -24,18 +23,34 @@ internal sealed class RedisFaults(LocalRedis redis, LockSystem system, IReadOnly
     private readonly Random _random = new(seed);
     private RedisNode? _primary;
 
+    /// <summary>Gets the locks whose fencing tokens <see cref="RedisFaultKind.ClockBehind"/> changes.</summary>
+    public IReadOnlyList<string> Resources { get; init; } = [];
+
+    /// <summary>Gets the two sets of Sentinels between which <see cref="RedisFaultKind.ReplaceSentinels"/> alternates.</summary>
+    public IReadOnlyList<RedisNode>[] Sentinels { get; init; } = [];
+
+    /// <summary>Gets the time after a fault in which every process must make progress.</summary>
+    public TimeSpan TurnBound { get; init; } = TimeSpan.FromSeconds(45);
+
     public List<string> Made { get; } = [];
 
-    public async Task RunAsync(CancellationToken stopping)
+    /// <summary>Disconnects the replicas of a primary. They cannot reconnect until it restarts.</summary>
+    public static async Task CutOffReplicasAsync(RedisProcess primary)
+    {
+        await primary.ExecuteAsync(CancellationToken.None, "ACL", "SETUSER", "default", "-psync", "-sync");
+        await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "KILL", "TYPE", "replica");
+    }
+
+    public async Task RunAsync(CancellationToken stopping, int maxFaults = int.MaxValue)
     {
         var plan = new Queue<RedisFaultKind>();
         _primary = await redis.CurrentPrimaryAsync(CancellationToken.None);
-        while (!stopping.IsCancellationRequested && system.Faults.Count > 0)
+        for (var made = 0; made < maxFaults && !stopping.IsCancellationRequested && faults.Count > 0; made++)
         {
             if (plan.Count == 0)
             {
                 // Does not repeat a kind before all kinds have occurred.
-                var kinds = system.Faults.ToArray();
+                var kinds = faults.ToArray();
                 _random.Shuffle(kinds);
                 plan = new Queue<RedisFaultKind>(kinds);
             }
@@ -107,15 +122,23 @@ internal sealed class RedisFaults(LocalRedis redis, LockSystem system, IReadOnly
                 await FailOverAsync();
                 await redis.WaitForPrimaryOtherThanAsync(node);
                 break;
-            case RedisFaultKind.ClockBehind or RedisFaultKind.ClockFarBehind:
-                await SetClockAheadAsync(node, kind == RedisFaultKind.ClockBehind ? s_slightlyAhead : s_farAhead);
-                await Task.Delay(Scaled(300, 800));
+            case RedisFaultKind.LoseReplies:
+                await LoseRepliesAsync(node);
+                break;
+            case RedisFaultKind.LoseWrites or RedisFaultKind.ClockBehind or RedisFaultKind.ClockFarBehind:
+                if (kind != RedisFaultKind.LoseWrites)
+                {
+                    await SetClockAheadAsync(node, kind == RedisFaultKind.ClockBehind ? s_slightlyAhead : s_farAhead);
+                }
+                await CutOffReplicasAsync(redis[node]);
+                // After 1 s without replicas, a durable write gives up. Until then, it is retried on the new primary.
+                await Task.Delay(kind == RedisFaultKind.LoseWrites ? Scaled(1000, 4000) : Scaled(300, 800));
                 redis[node].Kill();
                 await redis.WaitForPrimaryOtherThanAsync(node);
                 await redis[node].StartAsync();
                 break;
             case RedisFaultKind.ReplaceSentinels or RedisFaultKind.ReplaceSentinelsWithoutReset:
-                var others = Array.Find(sentinels, s => s[0].Address != redis.Topology.Sentinels[0].Address)!;
+                var others = Array.Find(Sentinels, s => s[0].Address != redis.Topology.Sentinels[0].Address)!;
                 await redis.ReplaceSentinelsAsync(s => others.First(o => o.Name == s.Name).Address,
                     reset: kind == RedisFaultKind.ReplaceSentinels);
                 redis[node].Kill();
@@ -178,24 +201,26 @@ internal sealed class RedisFaults(LocalRedis redis, LockSystem system, IReadOnly
         }
     }
 
-    /// <summary>Waits until every process has acquired a lease after <paramref name="since"/>. Returns false on timeout.</summary>
+    /// <summary>Waits until every process has had a turn after <paramref name="since"/>. Returns false on timeout.</summary>
     private async Task<bool> HaveTurnsAsync(long since)
     {
-        var until = HistoryLog.Now + (long)system.Checks.TurnBound.TotalNanoseconds;
-        while (!slots.All(s => history.LastTurn(s.Name) > since))
+        var until = HistoryLog.Now + (long)TurnBound.TotalNanoseconds;
+        // A slot's turn still counts after its process was killed. Otherwise, frequent kills could prolong the wait without end.
+        var waiting = slots.ToList();
+        while (true)
         {
-            if (HistoryLog.Now > until)
+            waiting.RemoveAll(s => history.LastTurn(s.Name) > since);
+            if (waiting.Count == 0 || HistoryLog.Now > until)
             {
-                return false;
+                return waiting.Count == 0;
             }
             await Task.Delay(Poll.Interval);
         }
-        return true;
     }
 
     /// <summary>
-    /// Makes the primary generate fencing tokens as if its clock were ahead, and then disconnects the replicas. Instead of the clock, it
-    /// changes the last token, which is still replicated.
+    /// Makes the primary generate fencing tokens as if its clock were ahead. Instead of the clock, it changes the last token, and waits
+    /// until the replicas have it.
     /// </summary>
     private async Task SetClockAheadAsync(RedisNode primary, TimeSpan ahead)
     {
@@ -211,11 +236,28 @@ internal sealed class RedisFaults(LocalRedis redis, LockSystem system, IReadOnly
         await using var connection = await ConnectionMultiplexer.ConnectAsync(
             $"{redis.Topology.ConnectionStringOf(primary)},allowAdmin=true");
         var database = connection.GetDatabase();
-        await database.ScriptEvaluateAsync(Script, [.. resources.Select(r => (RedisKey)$"{r}:fence")],
+        await database.ScriptEvaluateAsync(Script, [.. Resources.Select(r => (RedisKey)$"{r}:fence")],
             [ahead.TotalSeconds.ToString(CultureInfo.InvariantCulture)]);
         await database.ExecuteAsync("WAIT", redis.Topology.Replicas.Count, 2000);
-        await database.ExecuteAsync("ACL", "SETUSER", "default", "-psync", "-sync");
-        await database.ExecuteAsync("CLIENT", "KILL", "TYPE", "replica");
+    }
+
+    /// <summary>
+    /// Lets commands collect at a suspended primary, with <c>CLIENT KILL</c> as the last one. Redis runs all of them before it sends any
+    /// reply.
+    /// </summary>
+    private async Task LoseRepliesAsync(RedisNode primary)
+    {
+        await using var connection = await RespConnection.ConnectAsync(
+            primary.Address, redis.Topology.Options.Login, redis.Topology.Options.Tls, CancellationToken.None);
+        for (var i = 0; i < 10; i++)
+        {
+            await Task.Delay(_random.Next(100, 300));
+            redis[primary].Freeze();
+            await Task.Delay(30);
+            var closing = connection.ExecuteAsync(CancellationToken.None, "CLIENT", "KILL", "TYPE", "normal");
+            redis[primary].Thaw();
+            await closing;
+        }
     }
 
     private async Task FailOverAsync()

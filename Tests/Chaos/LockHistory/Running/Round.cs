@@ -35,7 +35,8 @@ public static class Round
         var spare = RedisTopology.Create(system.Redis).Sentinels;
         using var log = new HistoryLog(Path.Combine(directory, "faults.jsonl"), process: null);
         var history = new LiveHistory(directory);
-        var slots = Enumerable.Range(1, Processes).Select(n => new ClientSlot(n, Options, directory)).ToArray();
+        var slots = Enumerable.Range(1, Processes)
+            .Select(n => new ClientSlot(n, "contend", name => [Options(name, n).ToJson()], directory)).ToArray();
         try
         {
             await Task.WhenAll(slots.Select(s => s.StartAsync(history, CancellationToken.None)));
@@ -44,8 +45,12 @@ public static class Round
             // Each injector handles half of the processes, so that two processes can be down at the same time.
             var clientFaults = slots.Chunk(Processes / 2)
                 .Select((own, i) => new ClientFaults(own, history, log, system.Ttl, unchecked((seed * 3) + i))).ToArray();
-            var redisFaults = new RedisFaults(redis, system, s_resources, [redis.Topology.Sentinels, spare], slots, history, log,
-                unchecked((seed * 3) + 2));
+            var redisFaults = new RedisFaults(redis, system.Faults, slots, history, log, unchecked((seed * 3) + 2))
+            {
+                Resources = s_resources,
+                Sentinels = [redis.Topology.Sentinels, spare],
+                TurnBound = system.Checks.TurnBound,
+            };
             await Task.WhenAll([redisFaults.RunAsync(over.Token), .. clientFaults.Select(f => f.RunAsync(over.Token))]);
 
             log.Write(new HistoryEvent(HistoryLog.Now, HistoryEventKind.Calm));

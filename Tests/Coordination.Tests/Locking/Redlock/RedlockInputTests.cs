@@ -95,7 +95,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
         services.AddSingleton(typeof(ILogger<>), typeof(NullLogger<>));
         services.AddSingleton<IConfiguration>(new ConfigurationBuilder()
             .AddInMemoryCollection(new Dictionary<string, string?> { ["ConnectionStrings:locks"] = nodes }).Build());
-        services.AddRedlock(configure: (o, _) => o.RestartedNodes = RestartedNodes.CountAtOnce);
+        services.AddRedlock(configure: o => o.RestartedNodes = RestartedNodes.CountAtOnce);
         return services.BuildServiceProvider();
     }
 

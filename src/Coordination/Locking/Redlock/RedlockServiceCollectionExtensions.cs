@@ -21,7 +21,7 @@ public static class RedlockServiceCollectionExtensions
     /// invalid, resolving the provider throws an exception that contains the name of the option.
     /// </remarks>
     public static IServiceCollection AddRedlock(
-        this IServiceCollection services, string connectionName = "locks", Action<RedlockOptions, IServiceProvider>? configure = null)
+        this IServiceCollection services, string connectionName = "locks", Action<RedlockOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
@@ -41,7 +41,7 @@ public static class RedlockServiceCollectionExtensions
                         configuration!, () => RedlockOptions.Split(Configured()).ElementAtOrDefault(index), node);
                 }
             };
-            configure?.Invoke(options, provider);
+            configure?.Invoke(options);
             return options.Nodes.Count > 0
                 ? new RedlockProvider(options, provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RedlockProvider>>())
                 : throw new InvalidOperationException(

@@ -100,7 +100,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         // The producer's span is the parent, so that all events of an order are in a single trace. The OpenTelemetry conventions also
         // require a link.
         var activity = CoordinationDiagnostics.ActivitySource.StartActivity(ActivityKind.Consumer, producer, group.Tags,
-            producer == default ? null : [new ActivityLink(producer)], name: $"process {group.Part.Topic}");
+            producer == default ? null : [new ActivityLink(producer)], name: $"process {group.Part.Stream}");
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", "XREADGROUP");
         activity?.SetTag("messaging.client.id", group.Consumer);
@@ -229,7 +229,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             Stream = group.Stream,
             EntryId = entry.Id,
         };
-        return new Delivery(group.Part.Topic, entry.Value ??= route.Decode(entry.Fields), context, group.Options)
+        return new Delivery(group.Part.Stream, entry.Value ??= route.Decode(entry.Fields), context, group.Options)
         {
             Deployment = group.Deployment,
             Fence = group.Fence,

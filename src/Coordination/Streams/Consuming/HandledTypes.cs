@@ -11,8 +11,10 @@ internal sealed class HandledTypes(RedisDeployment deployment, string stream, st
     /// <summary>The interval at which each instance must call <see cref="AnnounceAsync"/>.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
-    public Task AnnounceAsync(CancellationToken cancellationToken) => Task.WhenAll(eventNames.Select(KeyOf).Select(
-        key => deployment.RunAsync(key, database => database.StringSetAsync(key, 1, 5 * Interval), repeatable: true, cancellationToken)));
+    private static readonly RedisScript s_announce = RedisScript.Load<HandledTypes>("announce-handlers", repeatable: true);
+
+    public Task AnnounceAsync(CancellationToken cancellationToken)
+        => deployment.EvaluateAsync(s_announce, [.. eventNames.Select(KeyOf)], [(long)(5 * Interval).TotalMilliseconds], cancellationToken);
 
     /// <summary>Returns true if an instance of the group has recently had a handler for an event type.</summary>
     public Task<bool> ContainsAsync(string eventName, CancellationToken cancellationToken) => deployment.RunAsync(

@@ -8,10 +8,10 @@ internal static class StreamRules
     private const string DeadLetters = ":dead";
     private const long Many = 10_000;
 
-    // A running consumer reads every few seconds (ConsumerGroupOptions.Block).
+    // A running consumer reads every few seconds (ConsumerGroupOptions.BlockTimeout).
     private static readonly TimeSpan s_silence = TimeSpan.FromMinutes(2);
 
-    // The shop trims events after one week.
+    // By default, the library trims events after one week.
     private static readonly TimeSpan s_old = TimeSpan.FromDays(30);
 
     public static IReadOnlyList<Rule> All { get; } =
@@ -30,7 +30,7 @@ internal static class StreamRules
                 .Select(s => new Fault(s.Key, string.Create(CultureInfo.InvariantCulture, $"dead letters: {s.Length}")))),
         new("endless-stream", Severity.Warning,
             "Nothing trims this stream, so it grows until memory is full.",
-            "set Streams__RetentionPeriod=7.00:00:00 for the services (AddStreamRetention), or run XTRIM",
+            "set RetentionPeriod for its event type in the service that publishes it (docs/streams.md#delete-old-events), or run XTRIM",
             d => d.Streams.Where(s => s.Length >= Many && s.Length == s.Added && s.Age > s_old
                     && !s.Key.EndsWith(DeadLetters, StringComparison.Ordinal))
                 .Select(s => new Fault(s.Key, string.Create(

@@ -1,0 +1,46 @@
+// The shop without Redis. Usage: SqlShop inventory|orders|notifications --urls URL
+// Settings: ConnectionStrings:shop, ServiceKey, InventoryUrl, OrdersUrl, PickupFolder.
+using Microsoft.EntityFrameworkCore;
+using Npgsql;
+using SqlShop;
+using Wolverine;
+using Wolverine.EntityFrameworkCore;
+using Wolverine.ErrorHandling;
+using Wolverine.Postgresql;
+
+var role = args[0];
+(Action<WolverineOptions, IConfiguration> Configure, Action<WebApplication> Map) service = role switch
+{
+    "inventory" => (Inventory.Configure, Inventory.Map),
+    "orders" => (Orders.Configure, Orders.Map),
+    "notifications" => (Notifications.Configure, _ => { }),
+    _ => throw new ArgumentException($"Unknown role '{role}'."),
+};
+
+var builder = WebApplication.CreateBuilder(args[1..]);
+builder.Logging.SetMinimumLevel(LogLevel.Warning);
+builder.Services.AddValidation().AddProblemDetails().AddHealthChecks();
+var database = "Maximum Pool Size=24;Max Auto Prepare=100;Auto Prepare Min Usages=2;No Reset On Close=true;Enlist=false;"
+    + builder.Configuration.GetConnectionString("shop");
+var dataSource = NpgsqlDataSource.Create(database);
+builder.Services.AddSingleton(dataSource).AddDbContextPool<ShopDb>(
+    db => db.UseNpgsql(dataSource).UseQueryTrackingBehavior(QueryTrackingBehavior.NoTracking).EnableThreadSafetyChecks(false));
+builder.UseWolverine(options =>
+{
+    options.ServiceName = role;
+    options.Discovery.DisableConventionalDiscovery();
+    options.UsePostgresqlPersistenceAndTransport(database, $"wolverine_{role}", transportSchema: "queues").AutoProvision();
+    options.UseEntityFrameworkCoreTransactions();
+    options.CodeGeneration.AlwaysUseServiceLocationFor<ShopDb>();
+    options.Policies.UseDurableLocalQueues();
+    options.Policies.UseDurableOutboxOnAllSendingEndpoints();
+    options.OnAnyException().RetryWithCooldown([.. Enumerable.Range(1, 20).Select(i => TimeSpan.FromSeconds(i))]);
+    options.Durability.DurabilityMetricsEnabled = false;
+    service.Configure(options, builder.Configuration);
+});
+
+var app = builder.Build();
+app.UseExceptionHandler();
+app.MapHealthChecks("/health");
+service.Map(app);
+app.Run();

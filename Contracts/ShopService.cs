@@ -1,0 +1,34 @@
+using AspireRedis.Coordination;
+
+namespace AspireRedis.Contracts;
+
+/// <summary>Describes a service of the shop. The AppHost starts each service in <see cref="All"/>, and so do the tests.</summary>
+/// <param name="Project">The name of the project and of its folder.</param>
+/// <param name="Rules">The permissions of the service's Redis user.</param>
+public sealed record ShopService(string Project, RedisAccessRules Rules)
+{
+    /// <summary>Gets the service that owns the products and their stock.</summary>
+    public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules()
+        .Records("product", "stock-change", "reserved-items", "unpaid-items", "product-sales").Locks("inventory_lock:")
+        .Handles("stock", "events:order-paid", "events:order-ended").Handles("sales", "events:order-paid")
+        .Publishes("events:reservation-overdue").Channels("product-changed").RateLimits());
+
+    /// <summary>Gets the service that owns the orders and serves the page.</summary>
+    public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules()
+        .Records("order", "recipient", "simulated-payment").InspectsLocks("inventory_lock:").Jobs("delete-old-orders")
+        .Handles("payments", "events:order-placed", "events:payments").Handles("reservations", "events:reservation-overdue")
+        .Publishes("events:order-paid", "events:order-ended", "email_stream").Channels("order-changed").RateLimits().IdempotencyKeys());
+
+    /// <summary>Gets the service that sends the emails.</summary>
+    public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules()
+        .Records("recipient", "notified-mailbox").Handles("mailers", "email_stream").Channels("order-changed"));
+
+    /// <summary>Gets all services. To add one, add it here.</summary>
+    public static IReadOnlyList<ShopService> All { get; } = [Inventory, Orders, Notifications];
+
+    /// <summary>Gets the name in the AppHost and in service discovery, such as <c>orders-api</c>.</summary>
+    public string Name => Project.Replace('.', '-').ToLowerInvariant();
+
+    /// <summary>Gets the name of the Redis user, such as <c>orders</c>.</summary>
+    public string User => Name.Split('-')[0];
+}

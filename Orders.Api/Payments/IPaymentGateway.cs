@@ -1,0 +1,13 @@
+namespace AspireRedis.Orders.Payments;
+
+/// <summary>Charges and refunds. Calls can be repeated, so a provider's client must use the order id as its idempotency key.</summary>
+internal interface IPaymentGateway
+{
+    /// <summary>
+    /// Returns whether the payment is authorized, or null if it is pending. The provider then reports the result later. In production, the
+    /// endpoint for these reports publishes a <see cref="PaymentResult"/>. A repeated call returns the current state of the payment.
+    /// </summary>
+    Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken);
+
+    Task RefundAsync(string orderId, CancellationToken cancellationToken);
+}

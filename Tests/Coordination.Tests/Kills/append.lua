@@ -1,2 +1,0 @@
--- KEYS: stream. ARGV: the fields of the entry.
-return redis.call('XADD', KEYS[1], '*', unpack(ARGV))

@@ -1,0 +1,49 @@
+using AspireRedis.Topology;
+
+namespace AspireRedis.Testing;
+
+/// <summary>A PostgreSQL server with an empty data directory.</summary>
+public sealed class LocalPostgres : IAsyncDisposable
+{
+    // Debian does not add the programs to PATH. PostgreSQL refuses to run as root.
+    private const string Script =
+        """
+        PATH=$PATH:$(printf '%s:' /usr/lib/postgresql/*/bin)
+        command -v initdb || { echo "PostgreSQL is missing. 'eng/setup --postgres' installs it."; exit 1; }
+        if [ "$(id -u)" = 0 ]; then
+            chown nobody .
+            as='setpriv --reuid=nobody --regid=65534 --clear-groups'
+        fi
+        $as initdb -D data -U postgres --auth=trust --encoding=UTF8 --no-locale --no-sync || exit
+        exec $as postgres -D data -c listen_addresses=127.0.0.1 -c unix_socket_directories= "$@"
+        """;
+
+    private readonly TemporaryDirectory _directory = new();
+    private readonly ServiceProcess _server;
+
+    /// <summary>Starts the server.</summary>
+    /// <param name="settings">The server's settings, such as <c>fsync=off</c>.</param>
+    public LocalPostgres(params string[] settings)
+    {
+        var port = PortAllocator.Next();
+        ConnectionString = $"Host=127.0.0.1;Port={port};Username=postgres";
+        _server = ServiceProcess.Start("/bin/sh", ["-c", Script, "sh", $"--port={port}", .. settings.Select(setting => $"--{setting}")],
+            name: "PostgreSQL", workingDirectory: _directory.Path);
+    }
+
+    public string ConnectionString { get; }
+
+    /// <summary>Waits until the server accepts connections.</summary>
+    public Task WaitUntilReadyAsync() => _server.WaitForOutputAsync("database system is ready to accept connections");
+
+    /// <summary>Stops the server, and deletes its data. PostgreSQL stops only after all clients have disconnected.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        if (!_server.HasExited)
+        {
+            await _server.StopAsync();
+        }
+        await _server.DisposeAsync();
+        _directory.Dispose();
+    }
+}

@@ -1,0 +1,16 @@
+using AspireRedis.Coordination;
+
+namespace AspireRedis.Packages.Tests.Snippets;
+
+/// <summary>Contains the code from docs/security.md.</summary>
+internal static class SecuritySnippets
+{
+    public static void Print(string password)
+    {
+        #region access-rules
+        var rules = new RedisAccessRules()
+            .Records("order").Publishes("events:order-paid").Handles("payments", "events:order-placed").Locks("lock:");
+        Console.WriteLine($"ACL SETUSER orders on >{password} {rules}");
+        #endregion
+    }
+}

@@ -1,0 +1,53 @@
+using System.Globalization;
+using AspireRedis.Coordination;
+
+namespace AspireRedis.Puppet.Banking;
+
+/// <summary>Specifies a deliberate defect of the storage, which the checker must detect.</summary>
+public enum StorageDefect
+{
+    None,
+
+    /// <summary>Each write increments the version of its record instead of choosing a random one.</summary>
+    CounterVersions,
+
+    /// <summary>A commit does not check whether the records have changed since it read them.</summary>
+    UncheckedReads,
+}
+
+/// <summary>Adds a defect to the real storage.</summary>
+internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStorage
+{
+    public Task<CommitOutcome> CommitAsync(Commit commit)
+    {
+        if (defect == StorageDefect.UncheckedReads)
+        {
+            commit.Reads.Clear();
+        }
+        if (defect == StorageDefect.CounterVersions)
+        {
+            // The bank reads each record before it writes it, so the commit knows the previous version.
+            foreach (var (key, write) in commit.Writes.ToList())
+            {
+                var next = long.Parse($"0{commit.Reads[key]}", CultureInfo.InvariantCulture) + 1;
+                commit.Writes[key] = write with { Stored = write.Stored with { Version = $"{next:D16}" } };
+            }
+        }
+        return real.CommitAsync(commit);
+    }
+
+    public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken) => real.ReadAsync(key, cancellationToken);
+
+    public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
+        => real.ListAsync(key, after, count, descending, cancellationToken);
+
+    public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
+        => real.EnsureAsync(layout, store, cancellationToken);
+
+    public ValueTask<Durability> DefaultDurabilityAsync(CancellationToken cancellationToken)
+        => real.DefaultDurabilityAsync(cancellationToken);
+
+    public string? KeyOf(ILease lease) => real.KeyOf(lease);
+
+    public bool Has(RedisDeployment? deployment) => real.Has(deployment);
+}

@@ -1,0 +1,22 @@
+using AspireRedis.Coordination;
+using AspireRedis.Puppet.Holding;
+
+namespace AspireRedis.Puppet.StreamWorkers;
+
+/// <summary>Records how the events whose numbers end with one digit have taken effect. The digit is the id of the record.</summary>
+/// <param name="Count">The number of effects.</param>
+/// <param name="FirstWrong">The first event that took effect twice or out of order; null if there is none.</param>
+public sealed record Progress(int Count = 0, int? FirstWrong = null)
+{
+    /// <summary>Puts the records into the partitions of a stream.</summary>
+    public static void Configure(RecordOptions options, string stream, Partitions? partitions)
+        => (options.Name, options.Partitions) = ($"progress-{stream.Trim('{', '}')}", partitions);
+
+    public static Task AdvanceAsync(IRedisStore store, Numbered message, CancellationToken cancellationToken)
+        => store.TransactAsync(async tx =>
+        {
+            var id = $"{message.Number % 10}";
+            var before = await tx.GetAsync<Progress>(id) ?? new Progress();
+            tx.Set(id, new Progress(before.Count + 1, before.FirstWrong ?? (message.Number / 10 == before.Count ? null : message.Number)));
+        }, cancellationToken);
+}

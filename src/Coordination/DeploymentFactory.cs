@@ -1,0 +1,65 @@
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Creates the <see cref="RedisDeployment"/> for a connection string in the configuration.</summary>
+internal static class DeploymentFactory
+{
+    private const string RegionName = "Regions:Name";
+
+    /// <summary>Creates the deployment, which connects in the background.</summary>
+    /// <param name="provider">The services of the application.</param>
+    /// <param name="connectionName">The name of the connection string.</param>
+    /// <param name="guarded">The services that may contain a write guard; null if the deployment cannot belong to a region.</param>
+    public static RedisDeployment Connect(IServiceProvider provider, string connectionName, IServiceCollection? guarded)
+    {
+        var configuration = provider.GetService<IConfiguration>();
+        var text = RedisConnectionString.Find(key => configuration?[key], connectionName, out var map)
+            ?? throw new InvalidOperationException($"No Redis connection string is configured. Set ConnectionStrings:{connectionName}.");
+        var options = RedisConnectionString.Parse(text);
+        map?.ApplyTo(options);
+        options.ClientName ??= provider.GetService<IHostEnvironment>()?.ApplicationName.Replace(' ', '-');
+        RedisConnectionString.FollowCredentials(
+            configuration!, () => RedisConnectionString.Find(key => configuration![key], connectionName, out _), options);
+        var loggers = provider.GetRequiredService<ILoggerFactory>();
+        var isCluster = RedisConnectionString.IsOfCluster(text, out _, out var forcesFailover);
+        var guard = guarded is null ? null : FindWriteGuard(provider, guarded);
+        if (guard is not null || (guarded is not null && !string.IsNullOrWhiteSpace(configuration![RegionName])))
+        {
+            if (isCluster)
+            {
+                throw new NotSupportedException("Regions are not supported on a Redis Cluster. Use a Sentinel deployment in each region.");
+            }
+            if (guard is null)
+            {
+                throw new InvalidOperationException($"{RegionName} is set, but nothing prevents a standby region from accepting writes. Call "
+                    + "builder.AddRedisRegion() from the package AspireRedis.Regions before AddRedisCoordination().");
+            }
+        }
+        return isCluster ? RedisDeployment.ForCluster(options, loggers, forcesFailover) : RedisDeployment.Open(options, loggers, guard);
+    }
+
+    /// <summary>
+    /// Returns the write guard, even if the application registered it as a different service type. If the guard were ignored, a standby
+    /// region could accept writes.
+    /// </summary>
+    /// <returns>The write guard; null if there is none.</returns>
+    /// <exception cref="InvalidOperationException">The write guard is not registered as its own type, so it cannot be resolved.</exception>
+    private static IWriteGuardProvider? FindWriteGuard(IServiceProvider provider, IServiceCollection services)
+    {
+        var unkeyed = services.Where(service => !service.IsKeyedService).ToList();
+        if (unkeyed.FindLast(service => IsWriteGuard(service.ServiceType)) is { } guard)
+        {
+            return (IWriteGuardProvider)provider.GetRequiredService(guard.ServiceType);
+        }
+        return unkeyed.Find(service => IsWriteGuard(service.ImplementationType ?? service.ImplementationInstance?.GetType())) is { } hidden
+            ? throw new InvalidOperationException($"The write guard is registered only as {hidden.ServiceType.Name}, so it would not guard "
+                + "any writes. Register it as a singleton of its own type too.")
+            : null;
+
+        static bool IsWriteGuard(Type? type) => type?.IsAssignableTo(typeof(IWriteGuardProvider)) == true;
+    }
+}

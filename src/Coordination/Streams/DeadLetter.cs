@@ -1,0 +1,14 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>An event that a consumer group could not handle.</summary>
+/// <param name="Id">The id of the dead letter, which is unique in all partitions of its stream.</param>
+/// <param name="Stream">The name of the stream that the event came from.</param>
+/// <param name="Group">The group that could not handle the event. Other groups may have handled it.</param>
+/// <param name="EntryId">The id that the entry had in its stream.</param>
+/// <param name="Reason">The reason why the event could not be handled.</param>
+/// <param name="Deliveries">The number of times the entry was delivered to the group.</param>
+/// <param name="At">The time when the event became a dead letter, by the server's clock.</param>
+/// <param name="Fields">The fields of the original entry.</param>
+public sealed record DeadLetter(
+    string Id, string Stream, string Group, string EntryId, string Reason, long Deliveries, DateTimeOffset At,
+    IReadOnlyDictionary<string, string> Fields);

@@ -1,0 +1,32 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Selects the dead letters that meet all specified conditions. Without conditions, it selects all dead letters.
+/// </summary>
+public sealed record DeadLetterFilter
+{
+    /// <summary>Gets or sets the groups that could not handle the event. Default: empty, for any group.</summary>
+    public IReadOnlyCollection<string> Groups { get; set; } = [];
+
+    /// <summary>Gets or sets a text that the reason must contain, ignoring case. Null, the default, means any reason.</summary>
+    public string? Reason { get; set; }
+
+    /// <summary>Gets or sets the name of the event, as in <see cref="EventOptions.Name"/>. Null, the default, means any event.</summary>
+    public string? EventType { get; set; }
+
+    /// <summary>
+    /// Gets or sets the minimum time since the event became a dead letter, by the server's clock. Null, the default, means no minimum.
+    /// </summary>
+    public TimeSpan? OlderThan { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum time since the event became a dead letter, by the server's clock. Null, the default, means no maximum.
+    /// </summary>
+    public TimeSpan? YoungerThan { get; set; }
+
+    /// <summary>Returns whether a dead letter meets all conditions except those for its age.</summary>
+    internal bool Matches(DeadLetter letter)
+        => (Groups.Count == 0 || Groups.Contains(letter.Group))
+            && (Reason is null || letter.Reason.Contains(Reason, StringComparison.OrdinalIgnoreCase))
+            && (EventType is null || letter.Fields.GetValueOrDefault(StreamFields.EventType) == EventType);
+}

@@ -1,0 +1,55 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Inspects, creates and deletes consumer groups, including those of other services.</summary>
+/// <remarks>
+/// All methods throw a <see cref="PartitionException"/> if the stream has other partitions in Redis than in this process. They throw a
+/// <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a <see cref="RedisOutcomeUnknownException"/> if a
+/// reply was lost. In the last case, the change may have been made, and you can repeat the call. Safe for concurrent use.
+/// </remarks>
+public interface IConsumerGroups
+{
+    /// <summary>
+    /// Returns all groups of the streams that this process has configured, handles, or has published to. The list is ordered by stream and
+    /// group.
+    /// </summary>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default);
+
+    /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
+    /// <param name="stream">The name of the stream, such as <c>events:order-placed</c>; see <see cref="EventOptions.Stream"/>.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default);
+
+    /// <summary>Creates a group before its first handler starts. From now on, the stream keeps all events for this group.</summary>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="from">The position at which the group starts to read in each partition.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>true if the group was created; false if it already exists.</returns>
+    Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+
+    /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
+    /// <inheritdoc cref="DescribeAsync" path="/param"/>
+    /// <returns>true if the group existed; otherwise, false.</returns>
+    Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
+}
+
+/// <summary>The state of a consumer group. Numbers of events are totals of all partitions, and the other values are maximums.</summary>
+/// <param name="Stream">The name of the stream.</param>
+/// <param name="Group">The name of the group.</param>
+/// <param name="Lag">
+/// The number of events that have not been delivered yet; null if Redis does not know it, for example after entries were deleted.
+/// </param>
+/// <param name="Pending">The number of events that were delivered but not acknowledged yet.</param>
+/// <param name="OldestPendingAge">
+/// The time since the oldest pending event was appended, by the server's clock; null if no event is pending.
+/// </param>
+/// <param name="Consumers">The number of consumer names in the group, including those of stopped instances.</param>
+/// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>
+/// <param name="SilentFor">
+/// The time since a consumer last requested events; null if no undelivered events are waiting, or if the group has no consumers.
+/// </param>
+public sealed record ConsumerGroupStatus(
+    string Stream, string Group, long? Lag, long Pending, TimeSpan? OldestPendingAge, long Consumers, long DeadLetters,
+    TimeSpan? SilentFor);

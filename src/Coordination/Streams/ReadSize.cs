@@ -1,0 +1,37 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Chooses how many entries to read, based on the size of earlier entries. Redis can limit only the number of entries, and a hundred large
+/// entries could use too much memory.
+/// </summary>
+internal sealed class ReadSize
+{
+    /// <summary>The maximum size of a read, in bytes. A read exceeds this size only if entries are larger than expected.</summary>
+    public const long MaxBytes = 4 * 1024 * 1024;
+
+    // Assume large entries until the first ones have arrived.
+    private long _bytesPerEntry = 1024 * 1024;
+
+    /// <summary>Returns the size of the names and values of an entry.</summary>
+    public static long Measure(NameValueEntry[] fields) => fields.Sum(f => f.Name.Length() + f.Value.Length());
+
+    /// <summary>Returns the number of entries to read, from 1 to <paramref name="max"/>.</summary>
+    /// <param name="max">The maximum number of entries.</param>
+    /// <param name="room">The total size that the entries should not exceed, in bytes.</param>
+    public int CountToRead(int max, long room = MaxBytes) => (int)Math.Clamp(room / _bytesPerEntry, 1, max);
+
+    /// <summary>Updates the expected size with the entries of a read.</summary>
+    public void Learn(StreamEntry[] entries) => Learn(entries.Sum(e => Measure(e.Values)), entries.Length);
+
+    /// <inheritdoc cref="Learn(StreamEntry[])"/>
+    public void Learn(long bytes, int entries)
+    {
+        if (entries > 0)
+        {
+            // The expected size shrinks slowly, so that one small entry between large ones does not cause a large read.
+            _bytesPerEntry = Math.Max(Math.Max(bytes / entries, _bytesPerEntry / 2), 1);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+using AspireRedis.Coordination.Failover;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Applies each call to all partitions of a stream. The static methods work on one partition.</summary>
+internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes events) : IConsumerGroups
+{
+    private static readonly RedisScript s_describe
+        = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
+
+    public async Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var streams = await Task.WhenAll(events.Streams.Select(stream => stream.Name).Order(StringComparer.Ordinal).Select(async stream =>
+        {
+            var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+            var names = await Task.WhenAll(parts.Select(part => NamesAsync(deployment, part, cancellationToken))).ConfigureAwait(false);
+            return await Task.WhenAll(names.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal)
+                .Select(group => DescribeAsync(stream, group, cancellationToken))).ConfigureAwait(false);
+        })).ConfigureAwait(false);
+        return [.. streams.SelectMany(groups => groups).OfType<ConsumerGroupStatus>()];
+    }
+
+    public async Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => Sum(stream, await InEachPartAsync(
+            stream, group, part => DescribeAsync(deployment, part, group, cancellationToken), cancellationToken).ConfigureAwait(false));
+
+    public async Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+        => (await InEachPartAsync(stream, group, part => CreateAsync(deployment, part, group, from, cancellationToken), cancellationToken)
+            .ConfigureAwait(false)).Contains(true);
+
+    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => (await InEachPartAsync(stream, group, part => UnlessAsync("ERR The XGROUP subcommand requires the key to exist.", false,
+            deployment.RunAsync(
+                part.Key, database => database.StreamDeleteConsumerGroupAsync(part.Key, group), repeatable: false, cancellationToken)),
+            cancellationToken).ConfigureAwait(false)).Contains(true);
+
+    /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
+    public static async Task<ConsumerGroupStatus?> DescribeAsync(
+        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+    {
+        var reply = (long[])(await deployment.EvaluateAsync(
+            s_describe, [part.Key, StreamKeys.DeadLettersOf(part.Key)], [group], cancellationToken).ConfigureAwait(false))!;
+        return reply is [var lag, var pending, var oldest, var consumers, var deadLetters, var silence]
+            ? new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), consumers, deadLetters, Age(silence))
+            : null;
+
+        static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
+    }
+
+    public static async Task<string[]> NamesAsync(RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
+        => Array.ConvertAll(await UnlessAsync("ERR no such key", [], deployment.RunAsync(
+            part.Key, database => database.StreamGroupInfoAsync(part.Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken))
+            .ConfigureAwait(false), group => group.Name);
+
+    /// <returns>true if the group was created; false if it already exists.</returns>
+    public static Task<bool> CreateAsync(
+        RedisDeployment deployment, StreamPart part, string group, StartPosition from, CancellationToken cancellationToken)
+        => UnlessAsync("BUSYGROUP", false, deployment.RunAsync(
+            part.Key, database => database.StreamCreateConsumerGroupAsync(part.Key, group, from.AfterId, createStream: true),
+            repeatable: false, cancellationToken));
+
+    private static ConsumerGroupStatus? Sum(string stream, ConsumerGroupStatus?[] parts)
+        => parts.OfType<ConsumerGroupStatus>().ToList() is [var first, ..] found
+            // If the lag of one partition is unknown, the total is unknown too. Sum would ignore this partition.
+            ? new(stream, first.Group, found.Exists(s => s.Lag is null) ? null : found.Sum(s => s.Lag), found.Sum(s => s.Pending),
+                found.Max(s => s.OldestPendingAge), found.Max(s => s.Consumers), found.Sum(s => s.DeadLetters), found.Max(s => s.SilentFor))
+            : null;
+
+    /// <summary>Returns the result of a command, or a substitute if Redis replies with an expected error.</summary>
+    private static async Task<T> UnlessAsync<T>(string error, T substitute, Task<T> command)
+    {
+        try
+        {
+            return await command.ConfigureAwait(false);
+        }
+        catch (RedisServerException e) when (e.HasCode(error))
+        {
+            return substitute;
+        }
+    }
+
+    private async Task<T[]> InEachPartAsync<T>(
+        string stream, string group, Func<StreamPart, Task<T>> callAsync, CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        return await Task.WhenAll(parts.Select(callAsync)).ConfigureAwait(false);
+    }
+}

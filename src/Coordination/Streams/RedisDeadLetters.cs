@@ -1,0 +1,163 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads and changes the stream <c>KEY:dead</c> of each partition.</summary>
+internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events) : IDeadLetters
+{
+    private const int MaxScanned = 100_000;
+
+    private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");
+
+    public async Task<Page<DeadLetter>> ListAsync(
+        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
+        CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
+        List<DeadLetter> items = [];
+        var batch = await ScanAsync(stream, filter, cursor, count, letter =>
+        {
+            items.Add(letter);
+            return Task.FromResult(true);
+        }, cancellationToken).ConfigureAwait(false);
+        return new(items, batch.Next);
+    }
+
+    public Task<DeadLetterBatch> CountAsync(
+        string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default)
+        => ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
+
+    public Task<DeadLetterBatch> RequeueAllAsync(
+        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = IDeadLetters.MaxPage,
+        CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, IDeadLetters.MaxPage);
+        return ScanAsync(stream, filter, cursor, count,
+            async letter => await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null, cancellationToken);
+    }
+
+    public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
+        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
+            && await RangeAsync(part, entryId, entryId, 1, Order.Ascending, cancellationToken).ConfigureAwait(false) is [var entry]
+            ? Read(part, entry) : null;
+
+    public async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
+        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
+            ? (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], [entryId], cancellationToken)
+                .ConfigureAwait(false)
+            : null;
+
+    public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
+        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId) && await deployment.RunAsync(
+            KeyOf(part), database => database.StreamDeleteAsync(KeyOf(part), [entryId]), repeatable: false, cancellationToken)
+            .ConfigureAwait(false) == 1;
+
+    /// <summary>Returns null for an entry that the library did not write.</summary>
+    public static DeadLetter? Read(StreamPart part, StreamEntry entry)
+    {
+        // The five fields that dead-letter.lua adds come first; the original fields may have the same names.
+        var values = entry.Values;
+        return values.Length < 5 || values[0].Name != "dead_group" || !values[3].Value.TryParse(out long deliveries)
+            || !values[4].Value.TryParse(out long at) || at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
+            ? null
+            : new DeadLetter(IdOf(part, entry.Id!), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
+                DateTimeOffset.FromUnixTimeMilliseconds(at),
+                StreamFields.UnpackAny(values[5..]).GroupBy(f => (string)f.Name!).ToDictionary(f => f.Key, f => (string)f.First().Value!));
+    }
+
+    private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
+
+    private static string IdOf(StreamPart part, string entryId)
+        => part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
+
+    /// <summary>Returns the partition and the entry id that a dead letter's id consists of; null if the id is invalid.</summary>
+    private async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(id);
+        var (parts, entryId) = (await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false), id.Split('@')[0]);
+        return StreamEntryId.IsValid(entryId) && parts.FirstOrDefault(part => IdOf(part, entryId) == id) is { } found
+            ? (found, StreamEntryId.Normalise(entryId)) : null;
+    }
+
+    /// <summary>Calls a function for each matching dead letter, until it has returned true <paramref name="limit"/> times.</summary>
+    /// <remarks>
+    /// A cursor consists of the last dead letter so far, and the newest one that its partition had when the scan reached it. Newer ones are
+    /// skipped, because this scan may have requeued their events.
+    /// </remarks>
+    private async Task<DeadLetterBatch> ScanAsync(string stream, DeadLetterFilter? filter, string? cursor, int limit,
+        Func<DeadLetter, Task<bool>> visitAsync, CancellationToken cancellationToken)
+    {
+        filter ??= new();
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        (StreamPart Part, string After, string Until)? resumed = cursor is null ? null
+            : cursor.Split('/') is [var last, var newest] && StreamEntryId.IsValid(newest)
+                && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is var (lastPart, lastId)
+            ? (lastPart, lastId, newest)
+            : throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+        var (count, scanned) = (0, 0);
+        foreach (var part in parts.Skip(resumed?.Part.Number ?? 0))
+        {
+            var (after, until) = part == resumed?.Part ? (resumed.Value.After, resumed.Value.Until)
+                : await BoundsAsync(part, filter, cancellationToken).ConfigureAwait(false);
+            await foreach (var letter in ReadAsync(part, after, until, cancellationToken).ConfigureAwait(false))
+            {
+                count += filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false) ? 1 : 0;
+                if (count == limit || ++scanned == MaxScanned)
+                {
+                    return new DeadLetterBatch(count, $"{letter.Id}/{until}");
+                }
+            }
+        }
+        return new DeadLetterBatch(count, null);
+    }
+
+    private async Task<(string After, string Until)> BoundsAsync(
+        StreamPart part, DeadLetterFilter filter, CancellationToken cancellationToken)
+        => (filter.YoungerThan is { } youngest ? await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false) : "0-0",
+            filter.OlderThan is { } oldest ? await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false)
+                : await RangeAsync(part, "-", "+", 1, Order.Descending, cancellationToken).ConfigureAwait(false) is [var last]
+                ? (string)last.Id! : "0-0");
+
+    /// <summary>Returns the lowest id that an entry of this age can have. Redis generates the ids, so the server's clock applies.</summary>
+    private async Task<string> IdBeforeAsync(StreamPart part, TimeSpan age, CancellationToken cancellationToken)
+    {
+        var time = (long[])(await deployment.RunAsync(
+            KeyOf(part), database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            .ConfigureAwait(false))!;
+        var now = (time[0] * 1000) + (time[1] / 1000);
+        return string.Create(CultureInfo.InvariantCulture, $"{Math.Max(0, now - (long)age.TotalMilliseconds)}-0");
+    }
+
+    /// <summary>Reads the dead letters in pages, from the one after <paramref name="after"/> up to <paramref name="until"/>.</summary>
+    private async IAsyncEnumerable<DeadLetter> ReadAsync(
+        StreamPart part, string after, string until, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var readSize = new ReadSize();
+        StreamEntry[] page;
+        int count;
+        do
+        {
+            count = readSize.CountToRead(IDeadLetters.MaxPage);
+            page = await RangeAsync(part, $"({after}", until, count, Order.Ascending, cancellationToken).ConfigureAwait(false);
+            readSize.Learn(page);
+            foreach (var entry in page)
+            {
+                after = (string)entry.Id!;
+                if (Read(part, entry) is { } letter)
+                {
+                    yield return letter;
+                }
+            }
+        }
+        while (page.Length == count);
+    }
+
+    private Task<StreamEntry[]> RangeAsync(
+        StreamPart part, string from, string to, int count, Order order, CancellationToken cancellationToken)
+        => deployment.RunAsync(
+            KeyOf(part), database => database.StreamRangeAsync(KeyOf(part), from, to, count, order, CommandFlags.DemandMaster),
+            repeatable: true, cancellationToken);
+}

@@ -1,0 +1,158 @@
+using System.Collections.ObjectModel;
+using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The metadata fields that each entry has besides the fields of the event.</summary>
+internal static class StreamFields
+{
+    /// <summary>The id of the event, which stays the same when the event is delivered or appended again.</summary>
+    public const string EventId = "event_id";
+
+    /// <summary>The name of the event.</summary>
+    public const string EventType = "event_type";
+
+    /// <summary>The schema version of the event.</summary>
+    public const string SchemaVersion = "schema_version";
+
+    /// <summary>The time when the event happened, in UTC (ISO 8601).</summary>
+    public const string OccurredAt = "occurred_at";
+
+    /// <summary>W3C trace context of the producer.</summary>
+    public const string TraceParent = "traceparent";
+
+    /// <summary>W3C trace state of the producer.</summary>
+    public const string TraceState = "tracestate";
+
+    /// <summary>The headers of the event, as a JSON object.</summary>
+    private const string Headers = "event_headers";
+
+    /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
+    private const string OnlyFor = "only_for_group";
+
+    /// <summary>A JSON object with the properties that <see cref="EventEncoding"/> cannot store as readable fields.</summary>
+    private const string Json = "event_json";
+
+    /// <summary>
+    /// A field that contains the other fields of an entry, if there are too many for a script to append. The value alternates names and
+    /// values, each in the format <c>LENGTH:BYTES,</c> (a netstring).
+    /// </summary>
+    private const string Packed = "packed_fields";
+
+    // Redis returns field names as bytes. These constants are also bytes, so that no conversion is needed to compare them.
+    internal static readonly RedisValue RawEventId = Raw(EventId);
+    internal static readonly RedisValue RawEventType = Raw(EventType);
+    internal static readonly RedisValue RawSchemaVersion = Raw(SchemaVersion);
+    internal static readonly RedisValue RawOccurredAt = Raw(OccurredAt);
+    internal static readonly RedisValue RawTraceParent = Raw(TraceParent);
+    internal static readonly RedisValue RawTraceState = Raw(TraceState);
+    internal static readonly RedisValue RawOnlyFor = Raw(OnlyFor);
+    internal static readonly RedisValue RawJson = Raw(Json);
+    internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
+    private static readonly RedisValue s_rawPacked = Raw(Packed);
+    private static readonly RedisValue s_rawHeaders = Raw(Headers);
+
+    internal static void AddMetadata(List<RedisValue> fields, string eventId, string eventType, int schemaVersion, DateTimeOffset at)
+        => fields.AddRange(
+        [
+            RawEventId, eventId,
+            RawEventType, eventType,
+            RawSchemaVersion, schemaVersion,
+            RawOccurredAt, at.UtcDateTime.ToString("O", CultureInfo.InvariantCulture),
+        ]);
+
+    internal static void AddHeaders(List<RedisValue> fields, IReadOnlyDictionary<string, string>? headers)
+    {
+        if (headers is { Count: > 0 })
+        {
+            fields.AddRange([s_rawHeaders, JsonSerializer.SerializeToUtf8Bytes(headers, HeadersJson.Default.Headers)]);
+        }
+    }
+
+    /// <exception cref="StreamDecodeException">The headers are not a JSON object of strings.</exception>
+    internal static IReadOnlyDictionary<string, string> HeadersOf(NameValueEntry[] fields)
+    {
+        try
+        {
+            return Find(fields, s_rawHeaders) is { IsNull: false } json
+                ? JsonSerializer.Deserialize((byte[])json!, HeadersJson.Default.Headers) ?? NoHeaders : NoHeaders;
+        }
+        catch (JsonException e)
+        {
+            throw new StreamDecodeException($"the headers cannot be read: {e.Message}");
+        }
+    }
+
+    internal static bool IsMetadata(string name)
+        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or Headers or OnlyFor or Json or Packed;
+
+    internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);
+
+    internal static RedisValue Find(NameValueEntry[] fields, RedisValue name)
+    {
+        foreach (var field in fields)
+        {
+            if (field.Name == name)
+            {
+                return field.Value;
+            }
+        }
+        return RedisValue.Null;
+    }
+
+    /// <summary>
+    /// Returns the fields of an entry, including those that a script has packed into one field. Only requeued entries and dead letters can
+    /// have packed fields.
+    /// </summary>
+    internal static NameValueEntry[] Unpack(NameValueEntry[] fields)
+        => fields.Length > 0 && fields[0].Name == RawOnlyFor ? UnpackAny(fields) : fields;
+
+    /// <inheritdoc cref="Unpack"/>
+    internal static NameValueEntry[] UnpackAny(NameValueEntry[] fields)
+    {
+        var at = Array.FindIndex(fields, f => f.Name == s_rawPacked);
+        return at >= 0 && TryReadNetstrings((byte[])fields[at].Value!, out var texts)
+            ? [.. fields[..at], .. texts.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1])), .. fields[(at + 1)..]]
+            : fields;
+    }
+
+    /// <summary>Returns false if the text is not in the format that this library writes.</summary>
+    private static bool TryReadNetstrings(ReadOnlySpan<byte> rest, [NotNullWhen(true)] out List<RedisValue>? texts)
+    {
+        texts = [];
+        while (!rest.IsEmpty)
+        {
+            var colon = rest.IndexOf((byte)':');
+            if (colon < 0
+                || !int.TryParse(rest[..colon], NumberStyles.None, CultureInfo.InvariantCulture, out var length)
+                || rest.Length - colon - 1 <= length || rest[colon + 1 + length] != (byte)',')
+            {
+                return false;
+            }
+            texts.Add(rest.Slice(colon + 1, length).ToArray());
+            rest = rest[(colon + length + 2)..];
+        }
+        return texts.Count % 2 == 0;
+    }
+
+    /// <summary>
+    /// Returns the time when the event happened. If the entry does not contain it, returns the time when the entry was appended.
+    /// </summary>
+    internal static DateTimeOffset OccurredAtOf(string entryId, NameValueEntry[] fields)
+        => DateTimeOffset.TryParse((string?)Find(fields, RawOccurredAt), CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
+            out var at) ? at : AppendedAt(entryId);
+
+    /// <summary>Returns the time that an entry id contains, or 1970 if a client has chosen an id without a valid time.</summary>
+    internal static DateTimeOffset AppendedAt(string entryId)
+        => StreamEntryId.TryParse(entryId, out var ms, out _) && ms <= (ulong)DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
+            ? DateTimeOffset.FromUnixTimeMilliseconds((long)ms)
+            : DateTimeOffset.UnixEpoch;
+}
+
+[JsonSerializable(typeof(IReadOnlyDictionary<string, string>), TypeInfoPropertyName = "Headers")]
+internal sealed partial class HeadersJson : JsonSerializerContext;

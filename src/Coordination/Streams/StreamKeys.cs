@@ -1,0 +1,44 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Builds the Redis keys that belong to a stream. Group names and event ids are escaped, because they can contain colons, which separate
+/// the parts of a key.
+/// </summary>
+internal static class StreamKeys
+{
+    /// <summary>The stream for entries that could not be handled.</summary>
+    public static string DeadLettersOf(string stream) => $"{stream}:dead";
+
+    /// <summary>The key that exists if the group has already handled the event.</summary>
+    public static string InboxOf(string stream, string group, string eventId)
+        => $"{stream}:inbox:{Escape(group)}:{Escape(eventId)}";
+
+    /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
+    public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
+
+    /// <summary>The hash with the running instances of a group.</summary>
+    public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";
+
+    /// <summary>The hash with the highest fencing token that was used for a partition.</summary>
+    public static string FenceOf(string stream, string group) => $"{stream}:fence:{Escape(group)}";
+
+    /// <summary>The hash with the running instances of a group and the partitions that each instance reads.</summary>
+    public static string MembersOf(string topic, string group) => $"{topic}:members:{Escape(group)}";
+
+    /// <summary>
+    /// The name of the lease that an instance needs to read a partition. The hash tag comes last, because lease names can have a hash tag
+    /// only at the end.
+    /// </summary>
+    public static string PartitionLockOf(string topic, string group, string tag) => $"partition_lock:{topic}:{Escape(group)}:{tag}";
+
+    /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
+    public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];
+
+    /// <summary>The pub/sub channel that wakes consumers when a new event is due before all other scheduled events.</summary>
+    public static string ScheduleChannelOf(string stream) => $"stream-schedule:{stream}";
+
+    private static string Escape(string name)
+        => name.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
+}
