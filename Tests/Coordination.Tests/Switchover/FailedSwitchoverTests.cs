@@ -60,6 +60,26 @@ public sealed class FailedSwitchoverTests
     }
 
     [Fact]
+    public async Task Earlier_switchover_does_not_block_a_server_that_is_primary_again()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
+        var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);
+        // The key of a switchover lasts twice as long as its maximum pause.
+        var first = await switchover.RunAsync(new() { MaxPause = Eventually.DefaultBound });
+        await own.Redis.WaitUntilCompleteAsync();
+        var promoted = await own.Redis.CurrentPrimaryAsync();
+        own.Redis[promoted].Kill();
+        await own.Redis.WaitForPrimaryOtherThanAsync(promoted);
+        await own.Redis[promoted].StartAsync();
+        await own.Redis[promoted].ExecuteAsync(default, "REPLICAOF", own.Server.Node.Host, $"{own.Server.Node.Port}");
+        await own.Redis.WaitUntilCompleteAsync();
+
+        var second = await switchover.RunAsync();
+
+        Assert.Equal(first.From, second.From);
+    }
+
+    [Fact]
     public async Task Switchover_waits_for_the_promotion_even_if_Sentinel_does_not_reply()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });

@@ -33,7 +33,7 @@ namespace AspireRedis.Coordination.Failover;
 /// </remarks>
 internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 {
-    /// <summary>The key that tells clients about a planned switchover. Its value is the address of the old primary.</summary>
+    /// <summary>The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.</summary>
     internal const string SwitchoverKey = "redis:switchover";
 
     private static readonly TimeSpan s_ask = TimeSpan.FromSeconds(1);
@@ -524,8 +524,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var planned = (string?)await probe.Database.StringGetAsync(SwitchoverKey)
-                .ConfigureAwait(false) == EndPointCollection.ToString(former);
+            var planned = ((string?)await probe.Database.StringGetAsync(SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
+                == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);
         }

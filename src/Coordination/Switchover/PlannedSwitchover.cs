@@ -200,18 +200,19 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>
-    /// Stores the primary's address in the switchover key. The key announces the switchover to clients, and the new primary receives it
-    /// through replication. The key is also a lock. Without it, a second switchover could end the write pause of the first.
+    /// Writes the switchover key. The key announces the switchover to clients, and the new primary receives it through replication. The
+    /// key is also a lock. Without it, a second switchover could end the write pause of the first.
     /// </summary>
-    private static async Task AnnounceAsync(NodeProbe primary, TimeSpan expiry)
+    private static async Task AnnounceAsync(NodeProbe primary, string announcement, TimeSpan expiry)
     {
-        var address = Text(primary.Node);
-        // If the key contains another server's address, it is left over from an earlier switchover and can be overwritten.
+        // Any other value is left over from an earlier switchover and can be overwritten.
         // GET comes before SET, so that a refused switchover does not reset the key's expiry.
-        if (await primary.Database.StringGetAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false) == address
-            || await primary.Database.StringSetAndGetAsync(PrimaryFollower.SwitchoverKey, address, expiry).ConfigureAwait(false) == address)
+        if (await primary.Database.StringGetAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false) == announcement
+            || await primary.Database.StringSetAndGetAsync(PrimaryFollower.SwitchoverKey, announcement, expiry)
+                .ConfigureAwait(false) == announcement)
         {
-            throw new SwitchoverException($"Another switchover is already replacing the primary {address}. Try again in a moment.");
+            throw new SwitchoverException(
+                $"Another switchover is already replacing the primary {Text(primary.Node)}. Try again in a moment.");
         }
     }
 
@@ -238,7 +239,9 @@ public sealed class PlannedSwitchover
         Activity? activity, CancellationToken cancellationToken)
     {
         var longest = (long)options.MaxPause.TotalMilliseconds;
-        await AnnounceAsync(primary, TimeSpan.FromMilliseconds((2 * longest) + 10_000)).ConfigureAwait(false);
+        // The address alone is not sufficient, because a server can become the primary again before the key of its last switchover expires.
+        var announcement = FormattableString.Invariant($"{Text(primary.Node)} {sentinel.View!.Epoch}");
+        await AnnounceAsync(primary, announcement, TimeSpan.FromMilliseconds((2 * longest) + 10_000)).ConfigureAwait(false);
         var paused = Stopwatch.GetTimestamp();
         NodeProbe? promoted = null;
         try
@@ -248,7 +251,7 @@ public sealed class PlannedSwitchover
             await primary.Database.ExecuteAsync("CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
             // The canary changes nothing, even if the server accepts it.
-            await canary.Stream.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, Text(primary.Node), "XX", "KEEPTTL"])
+            await canary.Stream.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
                 .ConfigureAwait(false);
             var offset = (await primary.RoleAsync().ConfigureAwait(false)).Offset;
             foreach (var replica in replicas)
