@@ -29,9 +29,15 @@ internal sealed class PickupFolder : IMailTransport
         Directory.CreateDirectory(_folder);
         // The temporary file is in the same folder, because renaming is atomic only within one file system.
         var temporary = Path.Combine(_folder, $".{id}.{Guid.NewGuid():N}.tmp");
+        var creation = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write, Share = FileShare.None };
+        if (!OperatingSystem.IsWindows())
+        {
+            // An email contains the address of a customer.
+            creation.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        }
         try
         {
-            await using (var file = new FileStream(temporary, FileMode.CreateNew, FileAccess.Write, FileShare.None))
+            await using (var file = new FileStream(temporary, creation))
             {
                 await mail.WriteToAsync(s_format, file, cancellationToken);
                 // Flushes the file to disk. The event is acknowledged next, so a lost email would not be sent again.

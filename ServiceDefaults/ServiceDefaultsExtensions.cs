@@ -50,6 +50,7 @@ public static class ServiceDefaultsExtensions
         }
         app.UseAccessControl();
         app.MapProbes();
+        app.MapMetrics();
     }
 
     /// <summary>Runs the service until it gets SIGTERM, even if this happens before it has started.</summary>

@@ -8,6 +8,8 @@ namespace AspireRedis.ServiceDefaults;
 
 internal static class TelemetryExtensions
 {
+    private const string MetricsEndpoint = "Metrics:Endpoint";
+
     /// <summary>Adds traces, metrics and logs.</summary>
     public static void AddTelemetry(this IHostApplicationBuilder builder)
     {
@@ -16,6 +18,10 @@ internal static class TelemetryExtensions
         builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(
             "Microsoft.AspNetCore.Hosting", "Microsoft.AspNetCore.Server.Kestrel", "Microsoft.AspNetCore.RateLimiting", "System.Net.Http",
             "System.Runtime", "Polly"));
+        if (builder.Configuration.GetValue<bool>(MetricsEndpoint))
+        {
+            builder.Services.AddOpenTelemetry().WithMetrics(metrics => metrics.AddPrometheusExporter());
+        }
         if (string.IsNullOrEmpty(builder.Configuration["OTEL_EXPORTER_OTLP_ENDPOINT"]))
         {
             // Without a collector, telemetry would be useless, but would still increase the CPU time per order by a third.
@@ -31,6 +37,15 @@ internal static class TelemetryExtensions
         if (string.IsNullOrEmpty(builder.Configuration["OTEL_SERVICE_NAME"]))
         {
             telemetry.ConfigureResource(resource => resource.AddService(builder.Environment.ApplicationName));
+        }
+    }
+
+    /// <summary>Maps <c>/metrics</c> for Prometheus if <c>Metrics:Endpoint</c> is true. Only operators can read it.</summary>
+    public static void MapMetrics(this WebApplication app)
+    {
+        if (app.Configuration.GetValue<bool>(MetricsEndpoint))
+        {
+            app.MapPrometheusScrapingEndpoint().RequireAuthorization(Policies.Operators).DisableHttpMetrics();
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
@@ -102,6 +103,17 @@ public sealed class ContainerTests
                 await using var connection = await StartAsync(app, redis, bound.Token);
                 Assert.Equal("value", await connection.GetDatabase().StringGetAsync("key"));
                 await ShownAsync(app, "kept", s => Property(s, "redis.primary") as string == primary, bound.Token);
+            }
+
+            await RemoveAsync("volume", $"-{primary}-");
+            (app, redis) = Build();
+            await using (app)
+            {
+                var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => redis.Runtime.PrepareAsync(redis, bound.Token));
+                using var command = Process.Start("sh", ["-c", refusal.Message.Split('\n')[^1]]);
+                await command.WaitForExitAsync(bound.Token);
+                await using var connection = await StartAsync(app, redis, bound.Token);
+                Assert.Equal("value", await connection.GetDatabase().StringGetAsync("key"));
             }
         }
         finally

@@ -207,7 +207,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void Data_that_is_kept_has_a_volume_per_container_and_all_nodes_start_at_once()
+    public void Data_that_is_kept_has_a_volume_per_container_and_only_the_Sentinels_wait()
     {
         var builder = OwnModel.Create("container");
         var redis = builder.AddRedisSentinel("data").WithDataVolume().WithReplicas(3).Resource;
@@ -215,7 +215,7 @@ public sealed class ModelTests
         var volumes = redis.Nodes.Select(n => Assert.Single(n.Annotations.OfType<ContainerMountAnnotation>())).ToArray();
         Assert.All(volumes, v => Assert.Equal((ContainerMountType.Volume, "/data"), (v.Type, v.Target)));
         Assert.Equal(7, volumes.Select(v => v.Source).Distinct().Count());
-        Assert.All(redis.Nodes, node => Assert.Empty(Waits(node)));
+        Assert.Equal([0, 0, 0, 0, 4, 4, 4], redis.Nodes.Select(node => Waits(node).Count()));
         Assert.Throws<InvalidOperationException>(() => builder.CreateResourceBuilder(redis).WithDataDirectory("data"));
     }
 

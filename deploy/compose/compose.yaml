@@ -31,12 +31,14 @@ x-sentinel: &sentinel
   mem_limit: 64m
 
 x-node: &node
-  PRIMARY: ${SUBNET:-172.30.55}.11
+  SERVERS: ${SUBNET:-172.30.55}.11 ${SUBNET:-172.30.55}.12 ${SUBNET:-172.30.55}.13
   SENTINELS: ${SUBNET:-172.30.55}.21 ${SUBNET:-172.30.55}.22 ${SUBNET:-172.30.55}.23
   MAXMEMORY: ${REDIS_MAXMEMORY:-512mb}
   PORT: 6379
 
 x-service: &service
+  # Anyone could publish an image with the default name on Docker Hub.
+  pull_policy: ${PULL_POLICY:-never}
   restart: unless-stopped
   logging: *logging
   read_only: true
@@ -64,13 +66,14 @@ x-service: &service
     start_period: 5m
 
 x-settings: &settings
-  AllowedHosts: localhost;${DOMAIN:?Set DOMAIN in the file .env to the host name of the shop};inventory-1;inventory-2;orders-1;orders-2
+  AllowedHosts: localhost;${DOMAIN:?Set DOMAIN in .env to the shop's host name};inventory-1;inventory-2;orders-1;orders-2;notifications
   ASPNETCORE_FORWARDEDHEADERS_ENABLED: "true"
   # For the health check above.
   ENDPOINT: 127.0.0.1/8080
   # Lets the services notice changed passwords.
   DOTNET_USE_POLLING_FILE_WATCHER: "true"
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
+  Metrics__Endpoint: "true"
   services__inventory-api__http__0: http://inventory-1:8080
   services__inventory-api__http__1: http://inventory-2:8080
   services__orders-api__http__0: http://orders-1:8080
@@ -84,6 +87,16 @@ services:
     logging: *logging
     environment: *node
     volumes: [./redis:/shop:ro, ./secrets:/secrets, ./mail:/mail]
+
+  # `./shop` loads each backup into this container before it relies on the backup.
+  verifier:
+    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    profiles: [tools]
+    network_mode: none
+    mem_limit: ${REDIS_MEMORY:-1g}
+    # Its output is the data.
+    logging: {driver: none}
+    volumes: [./redis:/shop:ro]
 
   # Sentinel needs fixed addresses, because the name of a container does not resolve while the container is stopped.
   redis-1:
@@ -101,7 +114,7 @@ services:
     environment: {<<: *node, ADDRESS: "${SUBNET:-172.30.55}.13"}
     networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.13"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-3:/data]
-  # An additional replica, which starts only if you name it.
+  # An additional replica, which starts only with the profile 'replica'.
   redis-4:
     <<: *server
     profiles: [replica]
@@ -149,7 +162,6 @@ services:
       Mail__Smtp__Host: ${SMTP_HOST?Set SMTP_HOST in the file .env, or leave it empty to write mails to the folder mail}
       Mail__Smtp__Port: ${SMTP_PORT:-587}
       Mail__Smtp__UserName: ${SMTP_USER:-}
-      Mail__Smtp__Password: ${SMTP_PASSWORD:-}
     networks: [redis, web]
     volumes: [./secrets/notifications-worker:/run/secrets:ro, ./mail:/mail]
 
@@ -163,8 +175,22 @@ services:
       DOMAIN: ${DOMAIN}
       INVENTORY: inventory-1:8080 inventory-2:8080
       ORDERS: orders-1:8080 orders-2:8080
+      NOTIFICATIONS: notifications:8080
     networks: [web]
     volumes: [./Caddyfile:/etc/caddy/Caddyfile:ro, caddy:/data]
+
+  prometheus:
+    image: docker.io/prom/prometheus:v2.53.3
+    profiles: [alerts]
+    command: [--config.file=/shop/prometheus.yaml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.size=1GB]
+    depends_on:
+      secrets: {condition: service_completed_successfully}
+    restart: unless-stopped
+    logging: *logging
+    mem_limit: 512m
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
+    networks: [web]
+    volumes: [./prometheus:/shop:ro, ./secrets/prometheus:/run/secrets:ro, prometheus:/prometheus]
 
   collector:
     image: docker.io/otel/opentelemetry-collector:0.142.0
@@ -189,3 +215,4 @@ volumes:
   sentinel-2:
   sentinel-3:
   caddy:
+  prometheus:

@@ -1,6 +1,6 @@
 # Spreads the shop over three hosts: each has a Redis server, a Sentinel, a proxy and an instance of every service. README.md explains how.
 x-nodes: &nodes
-  PRIMARY: ${HOST_1:?Set HOST_1 in the file .env to the private IP address of the first host}
+  SERVERS: ${HOST_1:?Set HOST_1 in the file .env to the private IP address of the first host} ${HOST_2} ${HOST_3}
   SENTINELS: ${HOST_1} ${HOST_2:?Set HOST_2 in the file .env} ${HOST_3:?Set HOST_3 in the file .env}
 
 x-settings: &settings
@@ -49,3 +49,4 @@ services:
     environment:
       INVENTORY: ${HOST_1}:8081 ${HOST_2}:8081 ${HOST_3}:8081
       ORDERS: ${HOST_1}:8080 ${HOST_2}:8080 ${HOST_3}:8080
+      NOTIFICATIONS: ${HOST_1}:8082 ${HOST_2}:8082 ${HOST_3}:8082

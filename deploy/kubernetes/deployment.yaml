@@ -17,12 +17,22 @@ spec:
         # The services can read the secrets only as members of this group.
         fsGroup: 1654
         seccompProfile: {type: RuntimeDefault}
+      # Spreads the pods of a service over the nodes.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchExpressions: [{key: app, operator: Exists}]
+          # The hash differs between services, and between versions.
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: service
           envFrom:
             - configMapRef: {name: shop}
           env:
-            - {name: AllowedHosts, value: localhost;orders-api;inventory-api;$(DOMAIN)}
+            - {name: AllowedHosts, value: localhost;orders-api;inventory-api;$(DOMAIN);$(INVENTORY_DOMAIN)}
             - {name: ASPNETCORE_FORWARDEDHEADERS_ENABLED, value: "true"}
             - {name: DOTNET_USE_POLLING_FILE_WATCHER, value: "true"}
             - {name: services__orders-api__http__0, value: "http://orders-api:8080"}

@@ -3,14 +3,15 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: shop
-resources: [shop.yaml]
+resources: [shop.yaml, network.yaml]
 patches:
   - path: deployment.yaml
     target: {kind: Deployment}
+# Replace registry.invalid by your own registry.
 images:
-  - {name: orders-api, newName: aspireredis/orders-api, newTag: latest}
-  - {name: inventory-api, newName: aspireredis/inventory-api, newTag: latest}
-  - {name: notifications-worker, newName: aspireredis/notifications-worker, newTag: latest}
+  - {name: orders-api, newName: registry.invalid/orders-api, newTag: latest}
+  - {name: inventory-api, newName: registry.invalid/inventory-api, newTag: latest}
+  - {name: notifications-worker, newName: registry.invalid/notifications-worker, newTag: latest}
 configMapGenerator:
   - {name: shop, envs: [shop.env]}
 secretGenerator:
@@ -23,3 +24,7 @@ replacements:
     targets:
       - select: {kind: Ingress}
         fieldPaths: [spec.rules.0.host, spec.tls.0.hosts.0]
+  - source: {kind: ConfigMap, name: shop, fieldPath: data.INVENTORY_DOMAIN}
+    targets:
+      - select: {kind: Ingress}
+        fieldPaths: [spec.rules.1.host, spec.tls.0.hosts.1]

@@ -64,8 +64,8 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
             data["quorum"] = await quorum.ConfigureAwait(false) == true;
             return replicas == 0 ? HealthCheckResult.Degraded($"{node} is the primary and has no replica.", data: data)
                 : await quorum.ConfigureAwait(false) != true
-                ? HealthCheckResult.Degraded($"{node} is the primary, but a failover is impossible: the Sentinels have no quorum, or are in TILT mode.",
-                data: data)
+                ? HealthCheckResult.Degraded($"{node} is the primary, but a failover is impossible: the Sentinels have no quorum or are "
+                    + "in TILT mode, or all replicas have priority 0.", data: data)
                 : HealthCheckResult.Healthy(
                     $"{node} is the primary, with {replicas} replicas and {follower.ReachableSentinels} Sentinels.", data);
         }

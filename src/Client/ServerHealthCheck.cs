@@ -56,9 +56,9 @@ internal sealed class ServerHealthCheck(
         {
             yield return $"cannot write to its disk ({string.Join(", ", reading.FailedWrites)})";
         }
-        if (reading.Disk is { } disk && disk.Free < Math.Max(limits.MinFreeDisk, 2 * reading.Memory))
+        if (reading.FreeDisk is { } free && free < Math.Max(limits.MinFreeDisk, 2 * reading.Memory))
         {
-            yield return $"has {Size(disk.Free)} left on its disk";
+            yield return $"has {Size(free)} left on its disk";
         }
         if (reading.Replication.Replicas < (limits.MinReplicas ?? reading.MostReplicas))
         {
@@ -76,7 +76,7 @@ internal sealed class ServerHealthCheck(
     private static string Describe(ServerReading reading)
         => $"memory {Size(reading.Memory)} of {Size(reading.MaxMemory)}"
             + string.Create(CultureInfo.InvariantCulture, $", replicas {reading.Replication.Replicas}")
-            + (reading.Disk is { } disk ? $", disk {Size(disk.Free)} free" : "");
+            + (reading.FreeDisk is { } free ? $", disk {Size(free)} free" : "");
 
     private static string Size(long bytes) => string.Create(CultureInfo.InvariantCulture, $"{bytes / (1024.0 * 1024):0.0} MB");
 }

@@ -14,7 +14,8 @@ public sealed class ServerHealthOptions
 
     /// <summary>
     /// Gets or sets the minimum free space, in bytes, on the disk with the primary's data. The free space must also be at least twice the
-    /// memory that the primary uses. This limit only applies to servers that run on the same machine and outside containers. Default 1 GiB.
+    /// memory that the primary uses. Default 1 GiB. The free space is known only if the server runs on the same machine and outside a
+    /// container, or if the key <c>redis:disk</c> reports it.
     /// </summary>
     public long MinFreeDisk { get; set; } = 1024 * 1024 * 1024;
 

@@ -95,14 +95,15 @@ internal static class RedisDeployments
 
     /// <summary>
     /// Sets the order for the first start: primary, replicas, Sentinels. A Sentinel looks for replicas when it starts, and then only after
-    /// 10 seconds. Cluster nodes, and nodes with data from an earlier run, all start together, because their order does not matter.
+    /// 10 seconds. With data from an earlier run, any server can be the primary, so only the Sentinels wait. Otherwise, they could promote a
+    /// replica with old data while the primary is still starting. Cluster nodes all start together.
     /// </summary>
     private static void Order(RedisDeploymentResource deployment)
     {
         foreach (var node in deployment.Nodes)
         {
             RemoveOrder(node);
-            if (deployment.KeepsData || deployment is RedisClusterResource)
+            if ((deployment.KeepsData && node.FirstRole != RedisRole.Sentinel) || deployment is RedisClusterResource)
             {
                 continue;
             }

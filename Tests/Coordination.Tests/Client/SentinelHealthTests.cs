@@ -24,6 +24,12 @@ public sealed class SentinelHealthTests
         await own.Redis[own.Redis.Topology.Replicas[0]].StartAsync();
         await ReportsAsync(HealthStatus.Healthy, "1 replicas");
 
+        var replica = own.Redis[own.Redis.Topology.Replicas[0]];
+        await replica.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", "0");
+        await ReportsAsync(HealthStatus.Degraded, "a failover is impossible");
+        await replica.RestartAsync();
+        await ReportsAsync(HealthStatus.Healthy, "1 replicas");
+
         foreach (var sentinel in own.Redis.Topology.Sentinels.Take(2))
         {
             own.Redis[sentinel].Kill();

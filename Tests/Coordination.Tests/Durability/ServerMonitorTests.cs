@@ -28,6 +28,13 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
         Assert.Equal((await redis.Redis.CurrentPrimaryAsync()).Address.ToString(),
             EndPointCollection.ToString(deployment.Primaries[0].EndPoint));
 
+        await deployment.Database.StringSetAsync("redis:disk", "1234 10.0.0.2");
+        await deployment.Database.StringSetAsync("redis:backup", DateTimeOffset.UtcNow.AddDays(-1).ToUnixTimeSeconds());
+        await Eventually.TrueAsync(
+            () => telemetry.Values.Contains(("redis.disk.free", 1234)) && telemetry.Values.Contains(("redis.primary.available", 1))
+                && telemetry.Values.Any(v => v is { Name: "redis.backup.age", Value: >= 86_400 and < 2 * 86_400 }),
+            "the reports of scripts are measured");
+
         var inspector = host.Services.GetRequiredService<IDeploymentInspector>();
         var status = await inspector.DescribeAsync();
         Assert.Equal((EndPointCollection.ToString(deployment.Primaries[0].EndPoint), 3, null),

@@ -26,7 +26,7 @@ internal static class FailoverMetrics
         "redis.sentinels", "{sentinel}", "Sentinels that this process can reach.");
 
     public static readonly Gauge<long> Quorum = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.sentinel.quorum", "1", "1 if a Sentinel can start a failover (SENTINEL CKQUORUM, not in TILT mode); otherwise, 0.");
+        "redis.sentinel.quorum", unit: null, "1 if a Sentinel can start a failover (quorum, no TILT mode, a replica priority above 0); otherwise, 0.");
 
     /// <summary>Sets the failover counter to 0. If its first value were 1, a rate query would miss the first failover.</summary>
     public static void Begin()

@@ -160,10 +160,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     /// <summary>
     /// Returns true if at least one Sentinel can start a failover: it can reach a quorum (<c>SENTINEL CKQUORUM</c>) and is not in TILT
-    /// mode. Returns null if no Sentinel answers within a second.
+    /// mode. Returns false if all replicas have priority 0, and null if no Sentinel answers within a second.
     /// </summary>
     public async Task<bool?> HasQuorumAsync()
     {
+        if (RecentViews().SelectMany(v => v.Replicas).ToList() is [_, ..] replicas && replicas.TrueForAll(r => r.IsExcluded))
+        {
+            return false;
+        }
         bool? result = null;
         await foreach (var answer in Task.WhenEach(_links.Values.Select(l => l.CanFailOverAsync())).ConfigureAwait(false))
         {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
+using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Hosting;
@@ -38,14 +39,21 @@ internal sealed class ServerMonitor(
         "redis.connections.rejected", "{connection}", "Connections that the primary rejected while this process monitored it.");
 
     private static readonly Gauge<long> s_failing = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.persistence.failing", "1", "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
+        "redis.persistence.failing", unit: null, "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
 
     private static readonly Gauge<long> s_disk = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.disk.free", "By", "Free space on the primary's data disk. Not reported if the primary runs on another machine or in a container.");
+        "redis.disk.free", "By", "Free space on the data disk. Reported for a primary on this machine, or from the key redis:disk.");
+
+    private static readonly Gauge<long> s_available = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.primary.available", unit: null, "1 if the primary answered the last query of this process; otherwise, 0.");
+
+    private static readonly Gauge<long> s_backupAge = CoordinationDiagnostics.Meter.CreateGauge<long>(
+        "redis.backup.age", "s", "Time since the last backup, according to the key redis:backup.");
 
     private readonly TagList _tags = key is null ? default : new TagList { { "redis.deployment", key } };
     private readonly Dictionary<int, int> _replicas = [];
     private bool? _quorum;
+    private bool _isDenied;
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         // The connection already logs that Redis is unavailable.
@@ -57,15 +65,48 @@ internal sealed class ServerMonitor(
     {
         foreach (var primary in deployment.Primaries)
         {
-            var (node, info) = await primary.InfoAsync("default", cancellationToken).ConfigureAwait(false);
+            TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
+            var query = primary.InfoAsync("default", cancellationToken);
+            await ((Task)query).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!query.IsCanceled && !deployment.IsStandby)
+            {
+                // An error reply, for example NOPERM, also proves that the primary is available.
+                s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
+            }
+            var (node, info) = await query.ConfigureAwait(false);
             var reading = new ServerReading(node, info, readings.GetValueOrDefault(primary.Index), clock.GetUtcNow());
+            reading = reading with { FreeDisk = await ReportedAsync("redis:disk").ConfigureAwait(false) ?? reading.FreeDisk };
             readings[primary.Index] = reading;
-            Record(reading, deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags);
+            Record(reading, tags);
+            if (await ReportedAsync("redis:backup").ConfigureAwait(false) is { } backup)
+            {
+                s_backupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
+            }
             LogReplicas(primary, reading.Replication.Replicas);
             if (primary.Follower is { Primary: not null } follower)
             {
                 await CheckQuorumAsync(follower).ConfigureAwait(false);
             }
+        }
+    }
+
+    /// <summary>
+    /// Returns the number at the start of a key's value; null if there is none. Scripts beside the servers report in such keys what
+    /// <c>INFO</c> does not contain.
+    /// </summary>
+    private async Task<long?> ReportedAsync(string name)
+    {
+        try
+        {
+            var value = _isDenied || deployment.IsCluster ? null
+                : (string?)await deployment.Database.StringGetAsync(name).ConfigureAwait(false);
+            return long.TryParse(value?.Split(' ')[0], CultureInfo.InvariantCulture, out var number) ? number : null;
+        }
+        catch (RedisServerException e)
+        {
+            // The keys are optional. Further attempts without permission would only fill the server's ACL log.
+            _isDenied = PermissionDenied.Is(e);
+            return null;
         }
     }
 
@@ -79,9 +120,9 @@ internal sealed class ServerMonitor(
         {
             s_failing.Record(reading.FailedWrites.Contains(file) ? 1 : 0, [.. tags, new("redis.persistence.file", file)]);
         }
-        if (reading.Disk is { } disk)
+        if (reading.FreeDisk is { } free)
         {
-            s_disk.Record(disk.Free, tags);
+            s_disk.Record(free, tags);
         }
         FailoverMetrics.Replicas.Record(reading.Replication.Replicas, tags);
         if (reading.Replication.Replicas > 0)
@@ -109,7 +150,8 @@ internal sealed class ServerMonitor(
         FailoverMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
         if (!quorum && _quorum != false)
         {
-            logger.LogWarning("No Sentinel can start a failover. Each one is unavailable, lacks a quorum or is in TILT mode.");
+            logger.LogWarning("No Sentinel can start a failover. Each one is unavailable, lacks a quorum or is in TILT mode, or all "
+                + "replicas have priority 0.");
         }
         else if (quorum && _quorum == false)
         {

@@ -32,7 +32,8 @@ internal sealed record ServerReading
         Memory = Number("used_memory");
         MaxMemory = Number("maxmemory") is > 0 and var limit ? limit : Number("total_system_memory");
         FailedWrites = [.. Writes.Where(w => info.GetValueOrDefault(w.Key) == "err").Select(w => w.Value)];
-        Disk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address) ? LocalServer.DiskOf(info["process_id"]) : null;
+        FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address)
+            ? LocalServer.DiskOf(info["process_id"])?.Free : null;
         Replication = ReplicationState.Of(info);
         MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.Replicas);
         (Evicted, Rejected) = (Number("evicted_keys"), Number("rejected_connections"));
@@ -59,8 +60,8 @@ internal sealed record ServerReading
     /// <summary>The files that the primary failed to write at the last attempt: <c>aof</c>, <c>aof_rewrite</c> or <c>rdb</c>.</summary>
     public IReadOnlyList<string> FailedWrites { get; }
 
-    /// <summary>The disk that stores the data; null if the primary runs on another machine or in a container.</summary>
-    public DiskSpace? Disk { get; }
+    /// <summary>The free space on the disk that stores the data, in bytes; null if it is not known.</summary>
+    public long? FreeDisk { get; init; }
 
     public ReplicationState Replication { get; }
 

@@ -12,9 +12,10 @@ internal sealed class ContainerEngine
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
 
-    private readonly string _client;
+    private ContainerEngine(string client) => Client = client;
 
-    private ContainerEngine(string client) => _client = client;
+    /// <summary>Gets the name of the command-line client.</summary>
+    public string Client { get; }
 
     /// <summary>Returns the first engine that is running; null if there is none.</summary>
     public static ContainerEngine? Find(IConfiguration configuration)
@@ -45,12 +46,12 @@ internal sealed class ContainerEngine
             process.Kill(entireProcessTree: true);
             cancellationToken.ThrowIfCancellationRequested();
             throw new InvalidOperationException(
-                $"'{_client} {string.Join(' ', arguments)}' did not finish within {s_bound.TotalSeconds} s.");
+                $"'{Client} {string.Join(' ', arguments)}' did not finish within {s_bound.TotalSeconds} s.");
         }
         var printed = await output;
         return process.ExitCode == 0
             ? printed.Trim()
-            : throw new InvalidOperationException($"'{_client} {string.Join(' ', arguments)}' failed: {(await error).Trim()}");
+            : throw new InvalidOperationException($"'{Client} {string.Join(' ', arguments)}' failed: {(await error).Trim()}");
     }
 
     private bool Answers()
@@ -76,7 +77,7 @@ internal sealed class ContainerEngine
         }
     }
 
-    private Process Start(string[] arguments) => Process.Start(new ProcessStartInfo(_client, arguments)
+    private Process Start(string[] arguments) => Process.Start(new ProcessStartInfo(Client, arguments)
     {
         RedirectStandardOutput = true,
         RedirectStandardError = true,

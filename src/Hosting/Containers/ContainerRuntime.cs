@@ -124,6 +124,17 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         }
     }
 
+    public async Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    {
+        var volumes = deployment.Nodes.ToDictionary(
+            n => n.NodeName, n => n.Annotations.OfType<ContainerMountAnnotation>().Single(m => m.Target == DataDirectory).Source!);
+        var existing = (await Engine.RunAsync(cancellationToken, "volume", "ls", "--quiet")).Split('\n', StringSplitOptions.TrimEntries);
+        return volumes.Values.Intersect(existing).Any() && deployment.Nodes[0].TryGetContainerImageName(out var image)
+            ? new KeptData([Engine.Client, "run", "--rm", "--network=none", "--entrypoint=sh",
+                .. volumes.Select(v => $"--volume={v.Value}:/kept/{v.Key}"), image], "/kept")
+            : null;
+    }
+
     public async Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
         const string AllAddresses = "* -::*";
@@ -132,6 +143,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
                 $"{deployment.Name} runs in containers, but no container engine is running. Start Docker or Podman, or set "
                 + $"{RedisModeSetting.Key} to executable.");
         await OrphanedContainerCleanup.RemoveAsync(_engine, cancellationToken);
+        await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         if (!deployment.NodesReachEachOther)
         {
             return await deployment.LayOutAsync(

@@ -69,8 +69,12 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
         }
     }
 
+    public Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+        => Task.FromResult(Directory.Exists(_dataDirectory) && !OperatingSystem.IsWindows() ? new KeptData(["sh"], _dataDirectory) : null);
+
     public async Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
+        await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         var layout = await deployment.LayOutAsync(
             (name, _) => new RedisAddress("127.0.0.1", deployment.Nodes.First(n => n.NodeName == name).HostPort()),
             BusPortOf, bind: null, cancellationToken);

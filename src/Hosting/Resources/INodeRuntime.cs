@@ -44,6 +44,9 @@ internal interface INodeRuntime
     /// <exception cref="InvalidOperationException">Another program uses a port from the earlier run.</exception>
     void TakeOverData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment);
 
+    /// <summary>Returns the files of an earlier run; null if there are none.</summary>
+    Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken);
+
     /// <summary>Assigns addresses to the nodes, and creates everything that they need before they start.</summary>
     /// <exception cref="InvalidOperationException">This machine does not meet a requirement. The message explains what to do.</exception>
     Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken);

@@ -1,0 +1,36 @@
+# promtool test rules alerts.test.yaml
+rule_files: [alerts.yaml]
+evaluation_interval: 15s
+tests:
+  # Each value is harmless for ten minutes, and then crosses its limit.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="orders-api", instance="1"}', values: 0x21}
+      - {series: 'up{job="orders-api", instance="2"}', values: 1x10 0x10}
+      - {series: 'redis_primary_available{instance="1"}', values: 0x21}
+      - {series: 'redis_primary_available{instance="2"}', values: 1x10 0x10}
+      - {series: redis_sentinel_quorum, values: 1x10 0x10}
+      - {series: redis_replicas, values: 2x21}
+      - {series: redis_replication_lag_seconds, values: 10x10 11x10}
+      - {series: redis_maxmemory_bytes, values: 1000x21}
+      - {series: redis_memory_used_bytes, values: 800x10 801x10}
+      - {series: redis_disk_free_bytes, values: 1073741824x10 1073741823x10}
+      - {series: redis_backup_age_seconds, values: 3600x10 3601x10}
+      - {series: 'redis_stream_lag{messaging_consumer_group_name="sales"}', values: 10000x10 10001x10}
+      - {series: 'redis_stream_oldest_pending_age_seconds{messaging_consumer_group_name="payments"}', values: 300x10 301x10}
+      - {series: 'redis_stream_silence_seconds{messaging_consumer_group_name="mailers"}', values: 60x10 61x10}
+      - {series: 'redis_stream_dead_letters{messaging_destination_name="mails"}', values: 0x10 1x10}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="RedisNoPrimary"}', value: 1}
+          - {labels: '{alertname="RedisNoFailover"}', value: 1}
+          - {labels: '{alertname="RedisReplicaMissing"}', value: 1}
+          - {labels: '{alertname="RedisMemoryLow"}', value: 1}
+          - {labels: '{alertname="RedisDiskLow"}', value: 1}
+          - {labels: '{alertname="RedisBackupOld"}', value: 1}
+          - {labels: '{alertname="StreamLag"}', value: 3}
+          - {labels: '{alertname="StreamDeadLetters"}', value: 1}
+          - {labels: '{alertname="ShopServiceMissing"}', value: 1}

@@ -1,0 +1,86 @@
+# Alerts for the metrics of AspireRedis. Only ShopServiceMissing is specific to the shop.
+groups:
+  - name: aspireredis
+    rules:
+      - alert: RedisNoPrimary
+        expr: max without (job, instance) (redis_primary_available) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: No service can reach a Redis primary.
+          runbook: docs/runbooks.md#no-primary
+
+      - alert: RedisNoFailover
+        expr: >
+          max without (job, instance) (redis_sentinel_quorum) == 0
+          or max without (job, instance) (redis_replicas) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: If the primary failed now, no replica would replace it.
+          runbook: docs/runbooks.md#no-failover
+
+      - alert: RedisReplicaMissing
+        expr: >
+          max without (job, instance) (redis_replicas) == 1
+          or max without (job, instance) (redis_replication_lag_seconds) > 10
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The primary has only one replica, or a replica is more than 10 s behind.
+          runbook: docs/runbooks.md#replica-missing
+
+      - alert: RedisMemoryLow
+        expr: max without (job, instance) (redis_memory_used_bytes / redis_maxmemory_bytes) > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Redis uses more than 80% of its memory.
+          runbook: docs/runbooks.md#memory-low
+
+      - alert: RedisDiskLow
+        expr: >
+          min without (job, instance) (redis_disk_free_bytes - clamp_min(2 * redis_memory_used_bytes, 2 ^ 30)) < 0
+          or max without (job, instance, redis_persistence_file) (redis_persistence_failing) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A Redis disk has less than 1 GiB or twice the size of the data left, or the primary cannot write to it.
+          runbook: docs/runbooks.md#disk-low
+
+      - alert: RedisBackupOld
+        expr: >
+          min without (job, instance) (redis_backup_age_seconds) > 3600
+          or (max without (job, instance) (redis_primary_available)
+            unless min without (job, instance) (redis_backup_age_seconds))
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup is more than an hour old, or there is none.
+          runbook: docs/runbooks.md#backup-old
+
+      - alert: StreamLag
+        expr: >
+          max by (messaging_consumer_group_name) (redis_stream_lag) > 10000
+          or max by (messaging_consumer_group_name) (redis_stream_oldest_pending_age_seconds) > 300
+          or max by (messaging_consumer_group_name) (redis_stream_silence_seconds) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The consumer group {{ $labels.messaging_consumer_group_name }} is behind, or has stopped.
+          runbook: docs/runbooks.md#stream-lag
+
+      - alert: StreamDeadLetters
+        expr: max by (messaging_destination_name) (redis_stream_dead_letters) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The stream {{ $labels.messaging_destination_name }} has dead letters.
+          runbook: docs/runbooks.md#dead-letters
+
+      - alert: ShopServiceMissing
+        expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No instance of {{ $labels.job }} answers.
+          runbook: docs/runbooks.md#service-missing

@@ -1,0 +1,20 @@
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+rule_files: [/shop/alerts.yaml]
+
+scrape_configs:
+  - job_name: orders-api
+    authorization: &operator {credentials_file: /run/secrets/operator-key}
+    static_configs: [{targets: ["orders-1:8080", "orders-2:8080"]}]
+  - job_name: inventory-api
+    authorization: *operator
+    static_configs: [{targets: ["inventory-1:8080", "inventory-2:8080"]}]
+  - job_name: notifications-worker
+    authorization: *operator
+    static_configs: [{targets: ["notifications:8080"]}]
+
+# Without an Alertmanager, alerts only appear at http://localhost:9090/alerts.
+#alerting:
+#  alertmanagers:
+#    - static_configs: [{targets: ["alertmanager.example.org:9093"]}]

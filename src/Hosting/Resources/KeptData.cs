@@ -1,0 +1,57 @@
+using System.Diagnostics;
+using AspireRedis.Topology;
+
+namespace AspireRedis.Hosting.Resources;
+
+/// <summary>
+/// Gives access to the files that the nodes of a Sentinel deployment kept from an earlier run. It uses a shell, because only a container
+/// can read a volume.
+/// </summary>
+/// <param name="Shell">The program and the arguments that start a POSIX shell.</param>
+/// <param name="Directory">The directory in which this shell finds a folder for each node.</param>
+internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
+{
+    // Prints the server with the latest write if a server without data could start as the primary. This is possible for the first server,
+    // and for a server that a Sentinel remembers as the primary.
+    private const string Check =
+        """
+        newest=$(ls -t redis-*/appendonlydir/*.aof 2>/dev/null | sed 's,/.*,,; q')
+        intact=$(for files in redis-*/appendonlydir; do
+          sed -nE 's/^replica-announce-(ip|port) "?([^"]*)"?/\2/p' "${files%/*}/redis.conf" | xargs
+        done 2>/dev/null)
+        if [ ! -d redis-1/appendonlydir ] ||
+          cat sentinel-*/*.conf 2>/dev/null | awk '$2 == "monitor" { print $4, $5 }' | grep -qvxF -e "$intact"; then echo "$newest"; fi
+        """;
+
+    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(1);
+
+    /// <summary>Prevents a start in which a primary without data would delete the data of its replicas.</summary>
+    /// <exception cref="InvalidOperationException">The start is not safe. The message contains the command that makes it safe.</exception>
+    public static async Task RequireSafeStartAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    {
+        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence.AppendOnly: not AppendFsync.Off }
+            && await deployment.Runtime.FindKeptDataAsync(deployment, cancellationToken) is { } kept
+            && await kept.RunAsync(Check, cancellationToken) is { Length: > 0 } newest)
+        {
+            // Without configuration files, all nodes start with their first roles, so the first server needs the data.
+            var copy = newest == "redis-1" ? ""
+                : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";
+            throw new InvalidOperationException(
+                $"A server of {deployment.Name} has lost its data, and could overwrite the data of the others as their primary. To continue "
+                + $"with the data of {newest}, which has the latest write, run this command and start again:\n"
+                + $"{string.Join(' ', kept.Shell)} -c 'cd \"{kept.Directory}\" && {copy}rm -f */*.conf'");
+        }
+    }
+
+    private async Task<string> RunAsync(string script, CancellationToken cancellationToken)
+    {
+        using var process = Process.Start(new ProcessStartInfo(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory])
+        {
+            RedirectStandardOutput = true,
+        })!;
+        var output = await process.StandardOutput.ReadToEndAsync(cancellationToken).WaitAsync(s_bound, cancellationToken);
+        await process.WaitForExitAsync(cancellationToken);
+        return process.ExitCode == 0 ? output.Trim()
+            : throw new InvalidOperationException($"'{string.Join(' ', Shell)}' could not read the data of the earlier run.");
+    }
+}
