@@ -31,7 +31,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
                 allowed.Add(command);
             }
         }
-        Assert.Equal(["client|unblock", "info", "role"], allowed.Order(StringComparer.Ordinal));
+        Assert.Equal([ "info", "role"], allowed.Order(StringComparer.Ordinal));
     }
 
     [Theory]

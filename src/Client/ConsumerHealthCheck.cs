@@ -7,8 +7,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Client;
 
 /// <summary>
-/// Checks whether this service's consumer groups keep up with their streams. The result is degraded at worst, never unhealthy. A restart
-/// would not reduce a backlog, and the service can still respond to requests.
+/// Checks whether this service's consumer groups work, and keep up with their streams. The result is degraded at worst, never unhealthy. A
+/// restart would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(
     RedisDeployment deployment, IConsumerGroups groups, ConsumerGroupService consumers,
@@ -23,7 +23,7 @@ internal sealed class ConsumerHealthCheck(
             return HealthCheckResult.Healthy("This region is a standby, so its consumers read nothing.");
         }
         var data = new Dictionary<string, object>();
-        List<string> problems = [];
+        List<string> problems = [.. consumers.Failures];
         foreach (var (stream, group) in consumers.Registrations)
         {
             using var timeout = new CancellationTokenSource(s_timeout, clock);

@@ -14,11 +14,10 @@ public sealed class RedisAccessRules
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers";
-    private const string Groups = "+xread +xreadgroup +xack +xclaim +xautoclaim +xsetid +xinfo|stream +xgroup|create +xgroup|delconsumer "
-        + "+xgroup|destroy";
+    private const string Groups = "+xreadgroup +xack +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
-    private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +client|unblock +role +info "
+    private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
         + "(~commit:* ~fence:* +get +getrange +set +del)";
 
@@ -41,7 +40,7 @@ public sealed class RedisAccessRules
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams) => With(
         $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams,
-        stream => [.. KeysOf(stream), $"&*stream-schedule:{stream}", $"&*stream-schedule:{stream}:*"]);
+        stream => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"]);
 
     /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
     /// <param name="group">The name of the group.</param>

@@ -95,7 +95,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         if (hasLast)
         {
             await client.Database.StreamAddAsync(topic.Key, "event_id", "event-3", "1-3");
-            await group.CloseAsync();
+            await group.Connections.CloseAsync();
         }
         var confirmer = new EventConfirmer(group, writer, null!);
 

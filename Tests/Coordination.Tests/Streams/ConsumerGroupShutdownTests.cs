@@ -29,26 +29,23 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task A_blocked_read_is_ended_by_way_of_its_own_server_wherever_the_shared_connection_leads()
+    public async Task Entry_whose_reply_is_on_its_way_at_shutdown_is_released_without_counting()
     {
-        await using var own = await OwnServers.StartAsync();
-        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await client.Database.ExecuteAsync("CONFIG", "SET", "slowlog-log-slower-than", 0);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{own}"), new() { Group = "g", BlockTimeout = s_block });
-        await Eventually.TrueAsync(
-            async () => ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n')
-                .Any(c => c.Contains("cmd=xreadgroup", StringComparison.Ordinal) && c.Contains("flags=b", StringComparison.Ordinal)),
-            "the consumer is blocked in a read");
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{unseen}");
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "c", BlockTimeout = s_block });
+        await client.PublishAsync(topic, new Numbered(0));
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer is reading");
+        // Assigns an entry to the consumer, which does not receive it.
+        await client.Database.ScriptEvaluateAsync(
+            "redis.call('XADD', KEYS[1], '*', 'a', 'b') redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', KEYS[1], '>')", [topic.Key]);
 
         await group.StopAsync();
         await group.Completion.WaitAsync(s_bound);
 
-        var log = await client.Database.ExecuteAsync("SLOWLOG", "GET", 100);
-        var unblocking = Enumerable.Range(0, log.Length)
-            .Where(i => string.Join(' ', (string[])log[i][3]!).StartsWith("CLIENT UNBLOCK", StringComparison.OrdinalIgnoreCase))
-            .Select(i => (string)log[i][5]!).ToList();
-        Assert.NotEmpty(unblocking);
-        Assert.All(unblocking, name => Assert.EndsWith("-acknowledgements", name, StringComparison.Ordinal));
+        var released = Assert.Single(await client.Database.StreamPendingMessagesAsync(topic.Key, "g", 10, "c"));
+        Assert.Equal(0, released.DeliveryCount);
+        Assert.True(released.IdleTimeInMilliseconds >= new ConsumerGroupOptions().MinIdle.TotalMilliseconds);
     }
 
     [Trait("Category", "Long")]

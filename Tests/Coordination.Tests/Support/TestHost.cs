@@ -1,6 +1,7 @@
 using AspireRedis.Testing;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -49,6 +50,9 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
     public T Get<T>()
         where T : notnull
         => host.Services.GetRequiredService<T>();
+
+    public async Task<HealthReportEntry> ConsumerHealthAsync()
+        => (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == "consumers")).Entries["consumers"];
 
     public Task StopAsync() => host.StopAsync();
 

@@ -22,7 +22,11 @@ internal sealed class ConsumerGroup(
     private readonly HandledTypes? _handledTypes
         = stream.IsShared ? new(deployment, stream.Parts[0].Key, options.Group, routes.Select(route => route.EventName)) : null;
 
+    private readonly GroupConnections _connections = new($"{stream.Name}-{options.Group}-commands");
+
     public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
+
+    public GroupFailures Failures { get; } = new(options.Group, logger);
 
     /// <summary>
     /// Prepares the group before the host starts, so that it misses no event that the host publishes. If Redis is unavailable,
@@ -33,7 +37,7 @@ internal sealed class ConsumerGroup(
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(s_startupWait);
-        if (deployment.IsStandby || !await TryPrepareAsync(LogLevel.Debug, timeout.Token).ConfigureAwait(false))
+        if (deployment.IsStandby || await TryPrepareAsync(timeout.Token).ConfigureAwait(false) is not null)
         {
             return;
         }
@@ -53,31 +57,35 @@ internal sealed class ConsumerGroup(
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public Task RunAsync(CancellationToken stopping) => Background.Start(async () =>
     {
-        for (var level = LogLevel.Warning; !stopping.IsCancellationRequested; level = LogLevel.Debug)
+        while (!stopping.IsCancellationRequested)
         {
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (await TryPrepareAsync(level, stopping).ConfigureAwait(false))
+            if (await TryPrepareAsync(stopping).ConfigureAwait(false) is not { } failure)
             {
+                Failures.Clear(StreamPart.Whole(stream.Name), "start");
                 await Task.WhenAll(ConsumeAsync(stopping), AnnounceAsync(stopping)).ConfigureAwait(false);
-                return;
+                await _connections.CloseAsync().ConfigureAwait(false);
             }
-            await Task.Delay(s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            else if (!stopping.IsCancellationRequested)
+            {
+                Failures.Report(StreamPart.Whole(stream.Name), "start", failure, LogLevel.Warning);
+                await Task.Delay(s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
         }
     });
 
-    private async Task<bool> TryPrepareAsync(LogLevel level, CancellationToken cancellationToken)
+    /// <returns>The reason for which the group cannot start yet; null if it can.</returns>
+    private async Task<Exception?> TryPrepareAsync(CancellationToken cancellationToken)
     {
         try
         {
             await stream.Layout.EnsureAsync(deployment, store: true, cancellationToken).ConfigureAwait(false);
             await (_handledTypes?.AnnounceAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
-            return true;
+            return null;
         }
         catch (Exception e) when (e is not PartitionException)
         {
-            logger.Log(cancellationToken.IsCancellationRequested ? LogLevel.None : level,
-                "Group {Group} of {Stream} cannot start yet and keeps trying: {Reason}", options.Group, stream.Name, e.Message);
-            return false;
+            return e;
         }
     }
 
@@ -89,7 +97,7 @@ internal sealed class ConsumerGroup(
     {
         var handlers = new SemaphoreSlim(options.MaxConcurrency);
         return stream.Parts.Count == 1 ? ConsumeAsync(0, null, stopping)
-            : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, clock, logger).RunAsync(stopping);
+            : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, Failures, clock, logger).RunAsync(stopping);
 
         Task ConsumeAsync(int partition, PartitionFence? fence, CancellationToken until)
         {
@@ -97,6 +105,8 @@ internal sealed class ConsumerGroup(
             {
                 Fence = fence,
                 Handlers = handlers,
+                Connections = _connections,
+                Failures = Failures,
                 IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),
             };
             var processor = new EventProcessor(group, routes, _handledTypes, new EventConfirmer(group, writer, defaults));

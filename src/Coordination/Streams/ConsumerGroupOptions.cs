@@ -42,8 +42,8 @@ public class ConsumerGroupOptions
     public int MaxConcurrency { get; set; } = 8;
 
     /// <summary>
-    /// Gets or sets the maximum time that a read waits for new entries before it is repeated. New entries are returned immediately. Default
-    /// 5 s, at most 1 h.
+    /// Gets or sets the maximum time that a read waits for entries before it is repeated. New entries are returned immediately. Reads of
+    /// partitions do not block. Default 5 s, at most 1 h.
     /// </summary>
     public TimeSpan BlockTimeout { get; set; } = TimeSpan.FromSeconds(5);
 

@@ -43,6 +43,9 @@ internal sealed class ConsumerGroupService : BackgroundService
 
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
 
+    /// <summary>Gets a sentence for each kind of work that a group in this process keeps trying without success.</summary>
+    public IEnumerable<string> Failures => _groups.SelectMany(group => group.Failures.Descriptions);
+
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
         await Task.WhenAll(_groups.Select(group => group.CreateAsync(cancellationToken))).ConfigureAwait(false);

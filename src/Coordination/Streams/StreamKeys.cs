@@ -11,9 +11,8 @@ internal static class StreamKeys
     /// <summary>The stream for entries that could not be handled.</summary>
     public static string DeadLettersOf(string stream) => $"{stream}:dead";
 
-    /// <summary>The key that exists if the group has already handled the event.</summary>
-    public static string InboxOf(string stream, string group, string eventId)
-        => $"{stream}:inbox:{Escape(group)}:{Escape(eventId)}";
+    /// <summary>The key that a consumer writes, so that it can wait for the replicas.</summary>
+    public static string ConfirmationOf(string stream) => $"{stream}:confirmed";
 
     /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
     public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
@@ -36,8 +35,8 @@ internal static class StreamKeys
     /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
     public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];
 
-    /// <summary>The pub/sub channel that wakes consumers when a new event is due before all other scheduled events.</summary>
-    public static string ScheduleChannelOf(string stream) => $"stream-schedule:{stream}";
+    /// <summary>The pub/sub channel that wakes the consumers of a stream.</summary>
+    public static string ChannelOf(string stream) => $"stream-wake:{stream}";
 
     private static string Escape(string name)
         => name.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);

@@ -36,6 +36,9 @@ internal static class StreamMetrics
     public static readonly Counter<long> SharedNames = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.shared_names", "{instance}", "Detections of another running instance with the same consumer name.");
 
+    public static readonly Counter<long> Failures = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.stream.failures", "{failure}", "Failed attempts of a consumer's own work, such as reading or acknowledging.");
+
     public static readonly UpDownCounter<long> Partitions = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
         "redis.stream.partitions", "{partition}", "Partitions of the group's topic that this process reads.");
 

@@ -9,8 +9,8 @@ internal abstract record Change(string Key)
     /// <summary>Replaces or, if the value is null, deletes a key.</summary>
     public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key);
 
-    /// <summary>Appends an event to a stream.</summary>
-    public sealed record Append(string Key, RedisValue[] Fields) : Change(Key);
+    /// <summary>Appends an event to a stream. The readers of a partition do not block, so a message must wake them.</summary>
+    public sealed record Append(string Key, RedisValue[] Fields, bool IsPartition) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay) : Change(Key);

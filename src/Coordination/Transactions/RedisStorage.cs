@@ -98,6 +98,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             Add(call, change);
         }
+        foreach (var stream in commit.Changes.Where(c => c is Change.Append { IsPartition: true }).Select(c => c.Key).Distinct())
+        {
+            call.Add("wake", null, deployment.ChannelPrefix + StreamKeys.ChannelOf(stream));
+        }
 
         string refusals;
         try
@@ -142,7 +146,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 var schedule = StreamKeys.ScheduleOf(timer.Key);
                 var due = timer.Delay is { } delay ? Milliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
                 call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null,
-                    deployment.ChannelPrefix + StreamKeys.ScheduleChannelOf(timer.Key));
+                    deployment.ChannelPrefix + StreamKeys.ChannelOf(timer.Key));
                 call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
                 break;
             case Change.Unschedule timer:

@@ -86,7 +86,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields), type.Name, type.Stream.Layout);
+        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Name, type.Stream.Layout);
     }
 
     public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)

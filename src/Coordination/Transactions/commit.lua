@@ -64,7 +64,11 @@ while at <= #ARGV do
     time = time + (is_delay == '1' and server_ms() or 0)
     plan({ 'ZADD', key, string.format('%.0f', time), timer })
     -- The consumers sleep until the first timer is due.
-    if time < tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2] or math.huge) then wake_ups[channel] = true end
+    if time < tonumber(redis.call('ZRANGE', key, 0, 0, 'WITHSCORES')[2] or math.huge) then
+      wake_ups['schedule ' .. channel] = { channel, 'schedule' }
+    end
+  elseif name == 'wake' then
+    wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
   elseif name == 'timer' then
     plan({ 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, at - 1) }) })
   elseif name == 'acknowledge' then
@@ -85,7 +89,7 @@ if sequence > 0 then
   keep_receipt(ARGV[1] .. ':' .. result, writes[1])
   -- Messages come last, because Redis can still refuse the first write, for example when it is full.
   for _, message in ipairs(messages) do redis.call(unpack(message)) end
-  -- Consumers also look for due timers by themselves, so a missing permission only delays them.
-  for channel in pairs(wake_ups) do redis.pcall('PUBLISH', channel, '') end
+  -- Consumers also poll, so a missing permission only delays them.
+  for _, wake_up in pairs(wake_ups) do redis.pcall('PUBLISH', unpack(wake_up)) end
 end
 return result

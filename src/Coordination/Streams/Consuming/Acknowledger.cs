@@ -10,6 +10,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </summary>
 internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
 {
+    private const string Work = "acknowledge";
+
+    // To verify an entry, a script needs two arguments. Some services accept at most 3,999.
     private const int MaxBatch = 1000;
 
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(100);
@@ -19,8 +22,6 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
 
     private readonly Channel<InFlightEntry> _queue = Channel.CreateBounded<InFlightEntry>(
         new BoundedChannelOptions(Math.Max(MaxBatch, 4 * group.Options.BatchSize)) { SingleReader = true });
-
-    private readonly FailureLogThrottle _logThrottle = new();
 
     /// <summary>Adds a handled entry. If Redis is too slow and the queue is full, waits until there is room.</summary>
     public ValueTask AddAsync(InFlightEntry entry) => _queue.Writer.WriteAsync(entry);
@@ -76,8 +77,8 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                     : group.EvaluateAsync(commands, group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge,
                         [group.Options.Group, .. ids]);
                 await acknowledging.WaitAsync(giveUp).ConfigureAwait(false);
-                _logThrottle.Reset();
-            }
+                }
+            group.Clear(Work);
             return true;
         }
         catch (LeaseLostException)
@@ -90,13 +91,8 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
         catch (Exception e) when (!giveUp.IsCancellationRequested)
         {
             group.Primary.ReportFailure(e);
-            // If Redis rejected the command, a new connection would not help.
-            if (commands is not null && !FailureLogThrottle.IsRefusal(e))
-            {
-                await ReplaceAsync(commands, giveUp).ConfigureAwait(false);
-            }
-            group.Logger.Log(_logThrottle.GetLogLevel(e), e,
-                "Acknowledgements of group {Group} of {Stream} failed and will be retried.", group.Options.Group, group.Stream);
+            group.Report(Work, e);
+            await GroupConnections.DiscardAsync(commands, e).ConfigureAwait(false);
             return false;
         }
     }
@@ -137,20 +133,6 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                 "{Count} entries that group {Group} has handled are missing from {Stream} on this primary. They were trimmed, or lost in a "
                 + "failover: {EntryIds}",
                 lost.Count, group.Options.Group, group.Stream, string.Join(' ', lost));
-        }
-    }
-
-    /// <summary>Replaces the connection. After a failover, the new connection leads to the new primary.</summary>
-    private async Task ReplaceAsync(DedicatedConnection commands, CancellationToken giveUp)
-    {
-        try
-        {
-            await group.ReplaceCommandsAsync(commands, giveUp).ConfigureAwait(false);
-        }
-        catch (Exception e) when (!giveUp.IsCancellationRequested)
-        {
-            group.Logger.LogDebug(e,
-                "Group {Group} of {Stream} could not open a connection for its acknowledgements yet.", group.Options.Group, group.Stream);
         }
     }
 }

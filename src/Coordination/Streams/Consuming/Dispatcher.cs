@@ -106,8 +106,7 @@ internal sealed class Dispatcher(
             case EntryOutcome.Failed:
                 return retries.Add(entry) ? null : Next(entry);
             case EntryOutcome.Cancelled:
-                // The entry stays pending in Redis until another instance claims it.
-                inFlight.Remove(entry);
+                // The consumer is stopping. The entry stays pending in Redis until another instance claims it.
                 return null;
             default:
                 inFlight.Remove(entry);
@@ -372,6 +371,15 @@ internal sealed class InFlightEntries(TimeProvider clock)
                     _entries.Remove(entry.Id);
                 }
             }
+        }
+    }
+
+    /// <summary>Returns the ids that are not in flight.</summary>
+    public RedisValue[] Except(string[] ids)
+    {
+        lock (_lock)
+        {
+            return [.. ids.Where(id => !_entries.ContainsKey(id)).Select(id => (RedisValue)id)];
         }
     }
 

@@ -49,7 +49,8 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, D
     }
 
     private async Task<bool> CheckAsync(InFlightEntry entry, Durability durability, CancellationToken cancellationToken)
-        => (bool)await PartitionFence.EvaluateAsync(group.Fence, s_confirm, [group.Stream], [entry.Id, entry.EventIdIn(group.Stream)],
+        => (bool)await PartitionFence.EvaluateAsync(group.Fence, s_confirm, [group.Stream, StreamKeys.ConfirmationOf(group.Stream)],
+            [entry.Id, entry.EventIdIn(group.Stream)],
             (script, keys, arguments) => new ValueTask<RedisResult>(
                 writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken))).ConfigureAwait(false);
 }

@@ -4,20 +4,28 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Reads new entries on its own connection, and reconnects after a failure.</summary>
+/// <summary>Reads new entries, and reconnects after a failure.</summary>
 internal sealed class GroupReader(
-    GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher, PendingEntries pending)
+    GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher, PendingEntries pending, WakeUps wakeUps)
 {
-    // The reply timeout for reads that do not block, and for requests to end a blocked read.
+    private const string Work = "read";
+
+    // The reply timeout for reads that do not block.
     private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(3);
+
+    // If no message announces an entry of a partition, the reader finds the entry after this time.
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
 
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
 
     private StartPosition _startAt = group.Options.StartAt;
+    private TimeSpan _pause;
+
+    /// <summary>Gets the id of the last new entry that has arrived.</summary>
+    public string LastId { get; private set; } = "0-0";
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        var pause = TimeSpan.Zero;
         while (!stopping.IsCancellationRequested)
         {
             try
@@ -25,43 +33,22 @@ internal sealed class GroupReader(
                 // A standby region does not consume events.
                 await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
                 await EnsureGroupAsync(stopping).ConfigureAwait(false);
-                var connection = await group.Primary.OpenDedicatedAsync(
-                    $"{group.Stream}-{group.Options.Group}", group.Options.BlockTimeout, RedisPrimary.RetryTimeout, stopping)
-                        .ConfigureAwait(false);
-                await using var connectionScope = connection.ConfigureAwait(false);
-                // This connection is opened after the reader's connection. If the server was replaced in the meantime, the reader's
-                // connection is broken, and this loop starts again.
-                var commands = await group.ReplaceCommandsAsync(group.CurrentCommands, stopping).ConfigureAwait(false);
-                if (!commands.Node.Equals(connection.Node))
-                {
-                    throw new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed.");
-                }
-                // If this wait is cancelled, the connection is closed, so the pending reply does not matter.
-                var clientId = (long)await connection.Database.ExecuteAsync("CLIENT", "ID").WaitAsync(stopping).ConfigureAwait(false);
-                // First handle unfinished entries that are already assigned to this consumer. The previous connection was lost before they
-                // arrived, or an earlier process with the same name did not finish them.
-                await pending.ResumeAsync(stopping).ConfigureAwait(false);
-                pause = TimeSpan.Zero;
-                await (group.Fence is null
-                    ? ReadAsync(connection, commands, clientId, stopping)
-                    : ReadPartitionAsync(connection, commands, clientId, stopping)).ConfigureAwait(false);
+                await (group.Fence is null ? ReadStreamAsync(stopping) : ReadPartitionAsync(stopping)).ConfigureAwait(false);
             }
-            catch (Exception e) when (e is LeaseLostException
-                || (e is OperationCanceledException && stopping.IsCancellationRequested))
+            catch (Exception e) when (e is LeaseLostException || stopping.IsCancellationRequested)
             {
                 return;
             }
             catch (Exception e)
             {
                 group.Primary.ReportFailure(e);
-                pause = TimeSpan.FromMilliseconds(Math.Clamp(2 * pause.TotalMilliseconds, 100, 1000));
-                await Task.Delay(pause, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                _pause = TimeSpan.FromMilliseconds(Math.Clamp(2 * _pause.TotalMilliseconds, 100, 1000));
+                await Task.Delay(_pause, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 // Log after the pause, because the client may not have detected a planned switchover before. If it still has not, the error
-                // UNBLOCKED shows that the old primary is running and became a replica.
-                group.Logger.Log(RegionNotActiveException.IsCauseOf(e) || group.Primary.Guard is { IsStandby: true } ? LogLevel.Debug
-                    : group.Primary.Route?.IsSwitchingOver == true || RedisFailure.IsUnblocked(e) ? LogLevel.Information : LogLevel.Warning,
-                    "Consumer group {Group} of {Stream} lost its connection and is reconnecting: {Reason}",
-                    group.Options.Group, group.Stream, e.Message);
+                // UNBLOCKED or READONLY shows that the old primary is running and became a replica.
+                var isPlanned = group.Primary.Route?.IsSwitchingOver == true || RedisFailure.IsUnblocked(e) || e.HasCode("READONLY");
+                group.Report(Work, e, stopping.IsCancellationRequested || group.Primary.Guard is { IsStandby: true } ? LogLevel.Debug
+                    : isPlanned ? LogLevel.Information : LogLevel.Warning);
             }
         }
     }
@@ -88,10 +75,23 @@ internal sealed class GroupReader(
         _startAt = StartPosition.Beginning;
     }
 
-    private async Task ReadAsync(DedicatedConnection connection, DedicatedConnection commands, long clientId, CancellationToken stopping)
+    /// <summary>Reads a stream without partitions. The reads block, so they need a connection of their own.</summary>
+    private async Task ReadStreamAsync(CancellationToken stopping)
     {
-        var hasBacklog = false;
-        while (!stopping.IsCancellationRequested)
+        var connection = await group.Primary.OpenDedicatedAsync(
+            $"{group.Stream}-{group.Options.Group}", group.Options.BlockTimeout, RedisPrimary.RetryTimeout, stopping).ConfigureAwait(false);
+        // Closing the connection also ends a blocked read. Many services do not allow CLIENT UNBLOCK.
+        await using var connectionScope = connection.ConfigureAwait(false);
+        // This connection is opened after the reader's connection. If the server was replaced in the meantime, the reader's connection is
+        // broken, and the reader starts again.
+        var commands = await group.Connections.GetAsync(group.Primary, mustBeNew: true, stopping).ConfigureAwait(false);
+        if (!commands.Node.Equals(connection.Node))
+        {
+            throw new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed.");
+        }
+        await pending.ResumeAsync(stopping).ConfigureAwait(false);
+        // The first read does not block, so that the health check learns at once that the group can read.
+        for (var hasBacklog = true; !stopping.IsCancellationRequested;)
         {
             await inFlight.WaitForRoomAsync(stopping).ConfigureAwait(false);
             var count = inFlight.CountToRead(group.Options.BatchSize);
@@ -107,104 +107,63 @@ internal sealed class GroupReader(
             }
             else
             {
-                var reply = await BlockAsync(connection, clientId, "XREADGROUP", ["GROUP", group.Options.Group, group.Consumer,
-                    "COUNT", count, "BLOCK", BlockMs, "STREAMS", (RedisKey)group.Stream, ">"], stopping)
-                        .ConfigureAwait(false);
+                var reply = await connection.Database.ExecuteAsync("XREADGROUP", "GROUP", group.Options.Group, group.Consumer,
+                    "COUNT", count, "BLOCK", (long)group.Options.BlockTimeout.TotalMilliseconds, "STREAMS", (RedisKey)group.Stream, ">")
+                        .WaitAsync(stopping).ConfigureAwait(false);
                 // The reply is [[stream, entries]], or nil after the block timeout.
                 entries = reply.IsNull ? [] : StreamEntryReply.ParseAll(reply[0][1]);
             }
-            await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
-            hasBacklog = entries.Length >= count;
-            await DelayNextReadAsync(entries.Length, count, stopping).ConfigureAwait(false);
+            hasBacklog = await DispatchAsync(entries, count, commands, stopping).ConfigureAwait(false);
         }
     }
 
     /// <summary>Reads a partition with a script, which Redis rejects if another instance has taken over the partition.</summary>
     /// <remarks>
-    /// To wait for new entries, this method uses XREAD, which does not assign them to a consumer. With a blocked XREADGROUP, Redis could
-    /// still assign entries to an instance that has lost the partition. The new owner would not know about them.
+    /// One blocking read cannot span slots, so each partition would need a connection. Instead, publishers wake the reader with a message.
+    /// The method returns when the connection was replaced, because the new one may lead to a primary with other pending entries.
     /// </remarks>
-    private async Task ReadPartitionAsync(
-        DedicatedConnection connection, DedicatedConnection commands, long clientId, CancellationToken stopping)
+    private async Task ReadPartitionAsync(CancellationToken stopping)
     {
-        while (!stopping.IsCancellationRequested)
+        var commands = await group.CommandsAsync(stopping).ConfigureAwait(false);
+        await pending.ResumeAsync(stopping).ConfigureAwait(false);
+        while (true)
         {
             await inFlight.WaitForRoomAsync(stopping).ConfigureAwait(false);
-            var count = inFlight.CountToRead(group.Options.BatchSize);
-            var reply = await group.EvaluateAsync(connection, s_readPartition, [group.Options.Group, group.Consumer, count])
-                .WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None).ConfigureAwait(false);
-            var entries = StreamEntryReply.ParseAll(reply[0]);
-            await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
-            if (!await DelayNextReadAsync(entries.Length, count, stopping).ConfigureAwait(false) && entries.Length < count)
+            if (commands != await group.CommandsAsync(stopping).ConfigureAwait(false))
             {
-                await BlockAsync(connection, clientId,
-                    "XREAD", ["COUNT", 1, "BLOCK", BlockMs, "STREAMS", (RedisKey)group.Stream, (RedisValue)reply[1]], stopping)
-                        .ConfigureAwait(false);
+                return;
             }
-        }
-    }
-
-    /// <summary>Waits for <see cref="ConsumerGroupOptions.BatchDelay"/> after a partial batch. Returns true if it waited.</summary>
-    private async ValueTask<bool> DelayNextReadAsync(int received, int requested, CancellationToken stopping)
-    {
-        if (received == 0 || received >= requested || group.Options.BatchDelay == TimeSpan.Zero)
-        {
-            return false;
-        }
-        await Task.Delay(group.Options.BatchDelay, group.Clock, stopping).ConfigureAwait(false);
-        return true;
-    }
-
-    private long BlockMs => (long)group.Options.BlockTimeout.TotalMilliseconds;
-
-    /// <summary>Sends a blocking command, and ends it early when the consumer stops.</summary>
-    private async Task<RedisResult> BlockAsync(
-        DedicatedConnection connection, long clientId, string command, object[] arguments, CancellationToken stopping)
-    {
-        var reading = connection.Database.ExecuteAsync(command, arguments);
-        try
-        {
-            await reading.WaitAsync(stopping).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-        {
-            await UnblockAsync(reading, connection, clientId).ConfigureAwait(false);
-        }
-        return await reading.ConfigureAwait(false);
-    }
-
-    /// <summary>
-    /// Asks Redis to end a blocked read. If the client simply stopped waiting, Redis could still assign new entries to this consumer, which
-    /// would never handle them.
-    /// </summary>
-    private async Task UnblockAsync(Task<RedisResult> reading, DedicatedConnection connection, long clientId)
-    {
-        var asked = group.Clock.GetTimestamp();
-        // The request has no effect if the read has not reached the server yet, so it is repeated.
-        while (!reading.IsCompleted)
-        {
-            if (group.Clock.GetElapsedTime(asked) > s_replyTimeout)
-            {
-                _ = reading.ContinueWith(static t => t.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted,
-                    TaskScheduler.Default);
-                throw new RedisTimeoutException(CommandFlags.None, "The server did not end the blocked read.", CommandStatus.Sent);
-            }
+            var (count, appended) = (inFlight.CountToRead(group.Options.BatchSize), wakeUps.Next(WakeUps.Entries));
+            RedisResult reply;
             try
             {
-                // This connection may already lead to another server, where a different client has this id.
-                if (connection.IsConnected && group.CurrentCommands is { IsConnected: true } commands
-                    && commands.Node.Equals(connection.Node))
-                {
-                    await commands.Database.ExecuteAsync("CLIENT", "UNBLOCK", clientId).WaitAsync(s_replyTimeout, group.Clock)
-                        .ConfigureAwait(false);
-                }
+                reply = await group.EvaluateAsync(commands, s_readPartition, [group.Options.Group, group.Consumer, count])
+                    .WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None).ConfigureAwait(false);
             }
-            catch (Exception e)
+            catch (Exception e) when (e is not LeaseLostException)
             {
-                group.Logger.LogDebug(e, "The blocked read of group {Group} of {Stream} could not be ended early.", group.Options.Group,
-                    group.Stream);
+                await GroupConnections.DiscardAsync(commands, e).ConfigureAwait(false);
+                throw;
             }
-            await Task.WhenAny(reading, Task.Delay(20, CancellationToken.None)).ConfigureAwait(false);
+            if (!await DispatchAsync(StreamEntryReply.ParseAll(reply), count, commands, stopping).ConfigureAwait(false))
+            {
+                await appended.WaitAsync(s_pollInterval, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
         }
+    }
+
+    /// <summary>Dispatches the entries of a read. After a partial batch, waits for <see cref="ConsumerGroupOptions.BatchDelay"/>.</summary>
+    /// <returns>true if the batch was full; otherwise, false.</returns>
+    private async ValueTask<bool> DispatchAsync(
+        StreamEntryReply[] entries, int requested, DedicatedConnection commands, CancellationToken stopping)
+    {
+        (_pause, LastId) = (TimeSpan.Zero, entries is [.., var last] ? last.Id : LastId);
+        group.Clear(Work);
+        await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
+        if (entries.Length > 0 && entries.Length < requested)
+        {
+            await Task.Delay(group.Options.BatchDelay, group.Clock, stopping).ConfigureAwait(false);
+        }
+        return entries.Length >= requested;
     }
 }

@@ -21,12 +21,16 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </param>
 /// <param name="consumer">The name of the consumer.</param>
 /// <param name="consumeAsync">A function that consumes one partition until its token is cancelled.</param>
+/// <param name="failures">The failures of this instance.</param>
 /// <param name="clock">The clock for the leases and the membership.</param>
 /// <param name="logger">The logger for partitions that this instance takes over or loses.</param>
 internal sealed class PartitionedConsumer(
     RedisDeployment deployment, EventStream stream, ConsumerGroupOptions options, string consumer,
-    Func<int, PartitionFence, CancellationToken, Task> consumeAsync, TimeProvider clock, ILogger logger)
+    Func<int, PartitionFence, CancellationToken, Task> consumeAsync, GroupFailures failures, TimeProvider clock, ILogger logger)
 {
+    private const string Dividing = "determine its partitions";
+    private const string Acquiring = "acquire a partition";
+
     private static readonly TimeSpan s_leaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
     private static readonly RedisScript s_divide = RedisScript.Load<PartitionedConsumer>("divide-partitions", repeatable: true);
@@ -42,7 +46,6 @@ internal sealed class PartitionedConsumer(
     {
         var leases = new RedisLeaseProvider(deployment, clock);
         await using var leasesScope = leases.ConfigureAwait(false);
-        var logThrottle = new FailureLogThrottle();
         try
         {
             while (!stopping.IsCancellationRequested)
@@ -52,13 +55,12 @@ internal sealed class PartitionedConsumer(
                     // A standby region does not consume events.
                     await deployment.PrimaryOf(stream.Name).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
                     AssignPartitions(await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false), leases);
-                    logThrottle.Reset();
+                    failures.Clear(StreamPart.Whole(stream.Name), Dividing);
                 }
                 catch (Exception e) when (!stopping.IsCancellationRequested)
                 {
                     // The instance keeps its partitions as long as it can renew their leases.
-                    logger.Log(logThrottle.GetLogLevel(e), e,
-                        "Group {Group} of {Stream} could not determine its partitions and will retry.", options.Group, stream.Name);
+                    failures.Report(StreamPart.Whole(stream.Name), Dividing, e);
                 }
                 await WaitAsync(stopping).ConfigureAwait(false);
             }
@@ -132,6 +134,7 @@ internal sealed class PartitionedConsumer(
                 var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(stream.Name, options.Group, tag), _lease, end)
                     .ConfigureAwait(false);
                 await using var leaseScope = lease.ConfigureAwait(false);
+                failures.Clear(stream.Parts[number], Acquiring);
                 var fence = new PartitionFence(StreamKeys.FenceOf(stream.Parts[number].Key, options.Group), lease);
                 var losing = lease.LostToken.Register(fence.Lose);
                 await using var losingScope = losing.ConfigureAwait(false);
@@ -158,15 +161,15 @@ internal sealed class PartitionedConsumer(
             }
             catch (OperationCanceledException) when (end.IsCancellationRequested)
             {
-                return;
+                break;
             }
             catch (Exception e)
             {
-                logger.LogDebug(e, "Group {Group} could not consume partition {Partition} of {Stream} and will retry.",
-                    options.Group, number, stream.Name);
+                failures.Report(stream.Parts[number], Acquiring, e);
                 await Task.Delay(s_pause, clock, end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
+        failures.Clear(stream.Parts[number], Acquiring);
     }
 
     private async Task LeaveAsync()

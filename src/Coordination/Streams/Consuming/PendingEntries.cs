@@ -16,7 +16,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     private const int RefreshBatch = 500;
 
     private static readonly RedisScript s_reclaim = RedisScript.Load<PendingEntries>("reclaim");
-    private static readonly RedisScript s_resume = RedisScript.Load<PendingEntries>("resume");
+    private static readonly RedisScript s_claim = RedisScript.Load<PendingEntries>("claim");
+    private static readonly RedisScript s_list = RedisScript.Load<PendingEntries>("list-pending", repeatable: true);
     private static readonly RedisScript s_forgetConsumers = RedisScript.Load<PendingEntries>("forget-consumers", repeatable: true);
     private static readonly RedisScript s_refresh = RedisScript.Load<PendingEntries>("refresh", repeatable: true);
     private static readonly RedisScript s_releaseUnstarted = RedisScript.Load<PendingEntries>("release-unstarted");
@@ -32,11 +33,13 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// </summary>
     public async Task ResumeAsync(CancellationToken stopping)
     {
-        for (var last = "0-0"; last.Length > 0;)
+        var last = "0-0";
+        while (await ListAsync(last, inFlight.CountToRead(ClaimBatch), stopping).ConfigureAwait(false) is [_, ..] ids)
         {
-            last = await ClaimAsync(s_resume,
-                () => [group.Options.Group, group.Consumer, last, inFlight.CountToRead(ClaimBatch), group.Fence is not null,
-                    .. inFlight.Snapshot().Select(e => (RedisValue)e.Id)], stopping).ConfigureAwait(false);
+            // Claiming an entry that is in flight would count as another delivery.
+            await ClaimAsync(s_claim, () => [group.Options.Group, group.Consumer, group.Fence is not null, .. inFlight.Except(ids)],
+                stopping).ConfigureAwait(false);
+            last = ids[^1];
         }
     }
 
@@ -49,9 +52,10 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     {
         do
         {
-            _cursor = await ClaimAsync(s_reclaim,
+            var reply = await ClaimAsync(s_reclaim,
                 () => [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, _cursor,
                     inFlight.CountToRead(ClaimBatch)], stopping).ConfigureAwait(false);
+            _cursor = (string)reply[0]!;
         }
         while (_cursor != "0-0" && !stopping.IsCancellationRequested);
         await group.EvaluateAsync(s_forgetConsumers, [group.Stream],
@@ -80,21 +84,30 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// <summary>
     /// Releases the entries that this instance has not started, so that others can claim them immediately. This delivery is not counted.
     /// </summary>
-    public async Task ReleaseUnstartedAsync(CancellationToken cancellationToken)
+    /// <param name="lastId">
+    /// The id of the last new entry that has arrived. Redis may have assigned later ones while the reader was closing its connection.
+    /// </param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public async Task ReleaseUnstartedAsync(string lastId, CancellationToken cancellationToken)
     {
-        foreach (var batch in inFlight.Snapshot().Where(e => !e.HasStarted).Chunk(RefreshBatch))
+        var unseen = group.Fence is null ? await ListAsync(lastId, group.Options.BatchSize, cancellationToken).ConfigureAwait(false) : [];
+        var ids = inFlight.Snapshot().Where(e => !e.HasStarted).Select(e => (RedisValue)e.Id).Concat(inFlight.Except(unseen));
+        foreach (var batch in ids.Chunk(RefreshBatch))
         {
             await group.EvaluateAsync(s_releaseUnstarted, [group.Stream],
-                [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds,
-                    .. batch.Select(e => (RedisValue)e.Id)],
-                cancellationToken).ConfigureAwait(false);
+                [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, .. batch], cancellationToken)
+                    .ConfigureAwait(false);
         }
     }
 
-    /// <summary>
-    /// Runs <c>resume.lua</c> or <c>reclaim.lua</c> and dispatches the claimed entries. Returns the cursor for the next call.
-    /// </summary>
-    private async Task<string> ClaimAsync(RedisScript script, Func<RedisValue[]> arguments, CancellationToken stopping)
+    /// <summary>Returns the ids of this consumer's pending entries or, in a partition, of all pending entries.</summary>
+    private async Task<string[]> ListAsync(string after, int count, CancellationToken cancellationToken)
+        => (string[])(await group.EvaluateAsync(s_list, [group.Stream],
+            group.Fence is null ? [group.Options.Group, after, count, group.Consumer] : [group.Options.Group, after, count],
+            cancellationToken).ConfigureAwait(false))!;
+
+    /// <summary>Runs <c>claim.lua</c> or <c>reclaim.lua</c>, dispatches the claimed entries, and returns the reply.</summary>
+    private async Task<RedisResult> ClaimAsync(RedisScript script, Func<RedisValue[]> arguments, CancellationToken stopping)
     {
         RedisResult reply;
         List<InFlightEntry> claimed;
@@ -115,7 +128,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
             _claiming.Release();
         }
         await dispatcher.AddAsync(claimed, stopping).ConfigureAwait(false);
-        return (string)reply[0]!;
+        return reply;
     }
 
     /// <summary>

@@ -13,9 +13,10 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     // Failed entries above this number are not scheduled. They stay pending until an instance claims them.
     private const int MaxScheduled = 10_000;
     private const int MaxBatch = 100;
+    private const string Work = "retry";
 
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
-    private static readonly RedisScript s_retry = RedisScript.Load<RetrySchedule>("retry");
+    private static readonly RedisScript s_claim = RedisScript.Load<RetrySchedule>("claim");
 
     private readonly Channel<(InFlightEntry Entry, long RetryAt)> _due = Channel.CreateUnbounded<(InFlightEntry, long)>();
     private int _scheduled;
@@ -94,18 +95,19 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         RedisResult reply;
         try
         {
-            reply = await group.EvaluateAsync(s_retry, [group.Stream],
-                [group.Options.Group, group.Consumer, .. due.Select(e => (RedisValue)e.Id)], stopping).ConfigureAwait(false);
+            reply = await group.EvaluateAsync(s_claim, [group.Stream],
+                [group.Options.Group, group.Consumer, false, .. due.Select(e => (RedisValue)e.Id)], stopping).ConfigureAwait(false);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
-            group.Logger.LogDebug(e, "Retries of group {Group} of {Stream} failed and are postponed.", group.Options.Group, group.Stream);
+            group.Report(Work, e);
             due.ForEach(entry => Add(entry, s_retryPause));
             return;
         }
-        var claimed = StreamEntryReply.ParseAll(reply[0], (long[])reply[1]!).ToDictionary(entry => entry.Id);
+        group.Clear(Work);
+        var claimed = StreamEntryReply.ParseAll(reply[1], (long[])reply[3]!).ToDictionary(entry => entry.Id);
         group.ReportDeleted((string[])reply[2]!);
-        var dropped = (string[])reply[3]!;
+        var dropped = (string[])reply[0]!;
         StreamMetrics.Retries.Add(claimed.Count, group.Tags);
         foreach (var entry in due)
         {

@@ -26,7 +26,8 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var retries = new RetrySchedule(group, inFlight, stopping);
         var dispatcher = new Dispatcher(group, inFlight, processor, acknowledger, retries);
         var pending = new PendingEntries(group, inFlight, dispatcher);
-        var reader = new GroupReader(group, inFlight, dispatcher, pending);
+        var wakeUps = new WakeUps(group);
+        var reader = new GroupReader(group, inFlight, dispatcher, pending, wakeUps);
         // Without partitions, several instances read the stream, so their consumer names must be unique.
         var presence = group.Fence is null ? new ConsumerPresence(group) : null;
 
@@ -40,13 +41,14 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var retrying = retries.RunAsync(dispatcher);
         // Reclaiming and refreshing need separate loops: reclaiming waits for free handlers, but refreshing must not wait. Refreshing
         // continues after the reader has ended, so that no other instance claims the entries of handlers that are still running.
-        var refreshing = RepeatAsync(() => pending.RefreshAsync(closing.Token), closing.Token);
-        var sampling = RepeatAsync(() => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, stopping), stopping,
-            alsoInStandby: true);
+        var refreshing = RepeatAsync("keep its entries", () => pending.RefreshAsync(closing.Token), closing.Token);
+        var sampling = RepeatAsync("measure its lag",
+            () => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, stopping), stopping, alsoInStandby: true);
         var registering = presence is null ? Task.CompletedTask
-            : RepeatAsync(() => presence.RegisterAsync(leaving.Token), leaving.Token);
-        var reclaiming = RepeatAsync(() => pending.ReclaimAsync(stopping), stopping);
-        var appendingDue = new DueEvents(group).RunAsync(stopping);
+            : RepeatAsync("register its name", () => presence.RegisterAsync(leaving.Token), leaving.Token);
+        var reclaiming = RepeatAsync("take over entries", () => pending.ReclaimAsync(stopping), stopping);
+        var appendingDue = new DueEvents(group, wakeUps).RunAsync(stopping);
+        var listening = wakeUps.RunAsync(stopping);
         try
         {
             await reader.RunAsync(stopping).ConfigureAwait(false);
@@ -64,10 +66,10 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
             // then report a conflict.
             await leaving.CancelAsync().ConfigureAwait(false);
             await registering.ConfigureAwait(false);
-            await ReleaseAsync(pending, presence, closing.Token).ConfigureAwait(false);
+            await ReleaseAsync(pending, reader.LastId, presence, closing.Token).ConfigureAwait(false);
             await closing.CancelAsync().ConfigureAwait(false);
-            await Task.WhenAll(refreshing, sampling, reclaiming, retrying, appendingDue).ConfigureAwait(false);
-            await group.CloseAsync().ConfigureAwait(false);
+            await Task.WhenAll(refreshing, sampling, reclaiming, retrying, appendingDue, listening).ConfigureAwait(false);
+            group.Failures.Clear(group.Part);
             StreamMetrics.Forget(group.Part, group.Options.Group);
         }
     }
@@ -87,11 +89,11 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         }
     }
 
-    private async Task ReleaseAsync(PendingEntries pending, ConsumerPresence? presence, CancellationToken cancellationToken)
+    private async Task ReleaseAsync(PendingEntries pending, string lastId, ConsumerPresence? presence, CancellationToken cancellationToken)
     {
         try
         {
-            await pending.ReleaseUnstartedAsync(cancellationToken).ConfigureAwait(false);
+            await pending.ReleaseUnstartedAsync(lastId, cancellationToken).ConfigureAwait(false);
             if (presence is not null)
             {
                 await presence.RemoveAsync(cancellationToken).ConfigureAwait(false);
@@ -109,21 +111,18 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
     /// Runs <paramref name="work"/> every third of MinIdle. One renewal can therefore fail without other instances claiming entries that
     /// are still being handled.
     /// </summary>
+    /// <param name="name">The name of the work in <see cref="GroupFailures"/>.</param>
     /// <param name="work">The work to repeat.</param>
     /// <param name="until">A token that ends the repetition.</param>
     /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>
-    private Task RepeatAsync(Func<Task> work, CancellationToken until, bool alsoInStandby = false)
-    {
-        var logThrottle = new FailureLogThrottle();
-        return Periodic.RunAsync(group.Options.MinIdle / 3, group.Clock, async () =>
+    private Task RepeatAsync(string name, Func<Task> work, CancellationToken until, bool alsoInStandby = false)
+        => Periodic.RunAsync(group.Options.MinIdle / 3, group.Clock, async () =>
         {
             if (!alsoInStandby)
             {
                 await group.Primary.WaitUntilActiveAsync(until).ConfigureAwait(false);
             }
             await work().ConfigureAwait(false);
-            logThrottle.Reset();
-        }, e => group.Logger.Log(logThrottle.GetLogLevel(e), e, "Maintenance of group {Group} of {Stream} failed and will be retried.",
-            group.Options.Group, group.Stream), until);
-    }
+            group.Clear(name);
+        }, e => group.Report(name, e), until);
 }

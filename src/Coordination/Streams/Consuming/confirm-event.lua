@@ -1,6 +1,7 @@
--- Checks that the stream contains an event, and writes to the stream, so that a subsequent WAIT covers the event.
--- KEYS: stream. ARGV: entry id, event id. Returns 1, or 0 if the event was lost.
+-- Checks that the stream contains an event. KEYS: stream, a scratch key. ARGV: entry id, event id. Returns 1, or 0 if the event was lost.
 --@include event-entry
---@include touch-stream
-touch_stream(KEYS[1])
+-- WAIT covers only the writes of its own connection, so without a write it would not wait for the event. When memory is full, Redis
+-- accepts SET only after another write.
+redis.call('DEL', KEYS[2])
+redis.call('SET', KEYS[2], 1, 'PX', 1000)
 return is_event(KEYS[1], ARGV[1], ARGV[2]) and 1 or 0

@@ -1,7 +1,8 @@
--- KEYS: stream. ARGV: group, consumer, entry ids. Claims the entries that are still assigned to this consumer, to deliver them again.
--- Returns {entries, delivery counts, ids of deleted entries, ids of entries that exist but are no longer pending}.
+-- Delivers pending entries again. XREADGROUP with an id cannot select entries, and does not return their delivery counts.
+-- KEYS: stream. ARGV: group, consumer, 1 to claim the entries of other consumers too, entry ids.
+-- Returns {ids of entries that exist but are no longer pending, entries, ids of deleted entries, delivery counts}.
 --@include entry-ids
-local entries, counts, deleted, dropped = {}, {}, {}, {}
+local dropped, entries, deleted, counts = {}, {}, {}, {}
 local function is_delivered(id)
   for _, group in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
     local info = fields_of(group)
@@ -9,12 +10,12 @@ local function is_delivered(id)
   end
   return false
 end
-for i = 3, #ARGV do
+for i = 4, #ARGV do
   local id = ARGV[i]
   local pending = redis.call('XPENDING', KEYS[1], ARGV[1], id, id, 1)[1]
   if not pending then
     if redis.call('XRANGE', KEYS[1], id, id)[1] and is_delivered(id) then dropped[#dropped + 1] = id end
-  elseif pending[2] == ARGV[2] then
+  elseif pending[2] == ARGV[2] or ARGV[3] == '1' then
     local claimed = redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, id)
     if claimed[1] then
       entries[#entries + 1] = claimed[1]
@@ -24,4 +25,4 @@ for i = 3, #ARGV do
     end
   end
 end
-return { entries, counts, deleted, dropped }
+return { dropped, entries, deleted, counts }

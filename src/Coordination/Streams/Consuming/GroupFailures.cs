@@ -1,0 +1,55 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination.Failover;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>The work that an instance of a group keeps trying without success. Safe for concurrent use.</summary>
+/// <remarks>Each failure is logged and counted here, and degrades the health check until the work succeeds.</remarks>
+internal sealed class GroupFailures(string group, ILogger logger)
+{
+    private readonly ConcurrentDictionary<(StreamPart Part, string Work), Exception> _current = new();
+
+    /// <summary>Gets a sentence for each kind of work that is failing.</summary>
+    public IEnumerable<string> Descriptions => _current.DistinctBy(failure => failure.Key.Work)
+        .Select(failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Message}");
+
+    /// <summary>Returns true if Redis has rejected the command itself, so that a new connection would not help.</summary>
+    public static bool IsRefusal(Exception exception)
+        => exception is RedisServerException && RedisFailure.Of(exception) == RedisFailureKind.Final;
+
+    /// <summary>Records a failure. To keep the log short, its repetitions are logged only for debugging.</summary>
+    /// <param name="part">The partition, or the whole stream.</param>
+    /// <param name="work">The words that follow "cannot", such as "read".</param>
+    /// <param name="failure">The exception.</param>
+    /// <param name="level">The log level. By default, only a refusal is a warning, because the connection logs outages itself.</param>
+    public void Report(StreamPart part, string work, Exception failure, LogLevel? level = null)
+    {
+        if (RegionNotActiveException.IsCauseOf(failure))
+        {
+            // The region monitor reports this.
+            return;
+        }
+        var isRepeated = _current.TryGetValue((part, work), out var previous) && previous.GetType() == failure.GetType();
+        _current[(part, work)] = failure;
+        var tags = StreamMetrics.Tags(part, group);
+        tags.Add("redis.stream.work", work);
+        StreamMetrics.Failures.Add(1, tags);
+        logger.Log(isRepeated ? LogLevel.Debug : level ?? (IsRefusal(failure) ? LogLevel.Warning : LogLevel.Debug),
+            "Group {Group} of {Stream} cannot {Work} and keeps trying: {Reason}", group, part.Key, work, failure.Message);
+    }
+
+    /// <summary>Records that the work has succeeded.</summary>
+    public void Clear(StreamPart part, string work)
+    {
+        // Unlike TryRemove, ContainsKey takes no lock.
+        if (_current.ContainsKey((part, work)))
+        {
+            _current.TryRemove((part, work), out _);
+        }
+    }
+
+    /// <summary>Forgets the failures of a partition that this instance no longer consumes.</summary>
+    public void Clear(StreamPart part) => _current.Keys.Where(key => key.Part == part).ToList().ForEach(key => Clear(part, key.Work));
+}

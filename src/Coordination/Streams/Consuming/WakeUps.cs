@@ -1,0 +1,70 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination.Failover;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Receives the pub/sub messages that wake the loops of a consumer. Messages can be lost, so each loop also polls.</summary>
+internal sealed class WakeUps(GroupContext group)
+{
+    /// <summary>The message for new entries in a partition.</summary>
+    public const string Entries = "entries";
+
+    /// <summary>The message for a new scheduled event that is due before all others.</summary>
+    public const string Schedule = "schedule";
+
+    private const string Work = "subscribe";
+
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
+
+    private readonly RedisChannel _channel = RedisChannel.Literal(StreamKeys.ChannelOf(group.Stream));
+    private readonly ConcurrentDictionary<string, TaskCompletionSource> _waiting = new(StringComparer.Ordinal);
+
+    /// <summary>Returns a task that the next such message completes. Call this before you ask Redis, so that you miss no message.</summary>
+    public Task Next(string message) => (_waiting[message] = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+
+    public void Wake(string message) => _waiting.GetValueOrDefault(message)?.TrySetResult();
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            try
+            {
+                await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+                await ListenAsync(group.Primary.Connection, stopping).ConfigureAwait(false);
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested)
+            {
+                group.Report(Work, e);
+                await Task.Delay(s_retryPause, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
+            {
+                group.Logger.LogTrace(e, "Group {Group} of {Stream} no longer listens for messages.", group.Options.Group, group.Stream);
+            }
+        }
+    }
+
+    private async Task ListenAsync(IConnectionMultiplexer connection, CancellationToken stopping)
+    {
+        using var watch = new SubscriptionWatch(connection, WakeAll, group.Logger);
+        try
+        {
+            await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage).WaitAsync(stopping).ConfigureAwait(false);
+            group.Clear(Work);
+            WakeAll();
+            await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
+        }
+        finally
+        {
+            // Do not wait for the reply, because Redis may be unavailable.
+            await connection.GetSubscriber().UnsubscribeAsync(_channel, OnMessage, CommandFlags.FireAndForget).ConfigureAwait(false);
+        }
+    }
+
+    private void OnMessage(RedisChannel channel, RedisValue message) => Wake(message.ToString());
+
+    private void WakeAll() => _waiting.Keys.ToList().ForEach(Wake);
+}
