@@ -26,7 +26,7 @@ public sealed class SynchronizationContextTests(RedisFixture redis) : IClassFixt
         };
         thread.Start();
 
-        Assert.True(thread.Join(Eventually.DefaultBound), "The call did not return, which indicates a deadlock.");
+        Assert.True(thread.Join(Eventually.DefaultBound), $"The call did not return. {context.Posted} continuations wait for its thread.");
         Assert.Null(failure);
         Assert.Equal(0, context.Posted);
     }
@@ -44,7 +44,7 @@ public sealed class SynchronizationContextTests(RedisFixture redis) : IClassFixt
         var subscription = Wait(new TestChannel(deployment, "blocking").SubscribeAsync(new Listener()));
         Wait(subscription.DisposeAsync().AsTask());
         Wait(leases.DisposeAsync().AsTask());
-        Wait(client.DisposeAsync().AsTask());
+        Wait(deployment.DisposeAsync().AsTask());
     }
 
     private static T Wait<T>(Task<T> task) => task.GetAwaiter().GetResult();

@@ -10,6 +10,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using OpenTelemetry.Metrics;
 using OpenTelemetry.Trace;
+using StackExchange.Redis;
 
 namespace Microsoft.Extensions.Hosting;
 
@@ -45,22 +46,27 @@ public static class RedisClientBuilderExtensions
     /// </remarks>
     /// <param name="builder">The host builder.</param>
     /// <param name="connectionName">
-    /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string is missing. For a
-    /// Redis Cluster, add <c>topology=cluster</c> to it. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that Sentinels report
+    /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string is missing. A Redis
+    /// Cluster is detected. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that Sentinels report
     /// to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this setting's name, use capital letters,
     /// and underscores instead of hyphens. The AppHost provides the setting if Redis runs in containers.
     /// </param>
+    /// <param name="configureOptions">
+    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
+    /// servers, the options start as a copy of that client's options.
+    /// </param>
     /// <returns>A builder that adds handlers and settings.</returns>
-    public static RedisCoordinationBuilder AddRedisCoordination(this IHostApplicationBuilder builder, string connectionName = "redis")
+    public static RedisCoordinationBuilder AddRedisCoordination(
+        this IHostApplicationBuilder builder, string connectionName = "redis", Action<ConfigurationOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
         var names = builder.Services.DeploymentNames();
         if (names.Contains(connectionName))
         {
-            return builder.Services.AddRedisCoordinationCore(connectionName);
+            return builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         }
         builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, builder.Configuration.GetSection("Redis").Bind);
-        var redis = builder.Services.AddRedisCoordinationCore(connectionName);
+        var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
             IdempotentRequests.AddTo(redis);

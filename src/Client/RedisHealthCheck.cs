@@ -43,6 +43,13 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
         var data = new Dictionary<string, object> { ["node"] = node };
         try
         {
+            var capabilities = await primary.CapabilitiesAsync(cancellationToken).WaitAsync(s_timeout, clock, cancellationToken)
+                .ConfigureAwait(false);
+            if (!capabilities.HasRole)
+            {
+                await server.PingAsync().WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
+                return HealthCheckResult.Healthy($"{node} responds.", data);
+            }
             // A node replies to ROLE in every state. PING fails if the node does not accept commands (LOADING, MISCONF).
             var ping = server.PingAsync();
             var role = server.RoleAsync();

@@ -40,7 +40,11 @@ internal sealed class ServerHealthCheck(
                 $"has not reported its state for {(now - reading.At).TotalSeconds:0} s");
             yield break;
         }
-        if (reading.Memory > limits.MaxMemory * reading.MaxMemory)
+        if (reading.EvictionPolicy is { } policy)
+        {
+            yield return $"can delete locks when its memory is full: change its maxmemory-policy from {policy} to noeviction";
+        }
+        if (reading.MaxMemory > 0 && reading.Memory > limits.MaxMemory * reading.MaxMemory)
         {
             yield return $"uses {Size(reading.Memory)} of {Size(reading.MaxMemory)} of memory";
         }
@@ -74,7 +78,7 @@ internal sealed class ServerHealthCheck(
     }
 
     private static string Describe(ServerReading reading)
-        => $"memory {Size(reading.Memory)} of {Size(reading.MaxMemory)}"
+        => $"memory {Size(reading.Memory)}" + (reading.MaxMemory > 0 ? $" of {Size(reading.MaxMemory)}" : "")
             + string.Create(CultureInfo.InvariantCulture, $", replicas {reading.Replication.Replicas}")
             + (reading.FreeDisk is { } free ? $", disk {Size(free)} free" : "");
 

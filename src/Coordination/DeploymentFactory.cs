@@ -2,6 +2,8 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -20,6 +22,8 @@ internal static class DeploymentFactory
         var text = RedisConnectionString.Find(key => configuration?[key], connectionName, out var map)
             ?? throw new InvalidOperationException($"No Redis connection string is configured. Set ConnectionStrings:{connectionName}.");
         var options = RedisConnectionString.Parse(text);
+        options = FindAspireOptions(provider, connectionName, options)?.Clone() ?? options;
+        provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName).ConfigureConnection?.Invoke(options);
         map?.ApplyTo(options);
         options.ClientName ??= provider.GetService<IHostEnvironment>()?.ApplicationName.Replace(' ', '-');
         RedisConnectionString.FollowCredentials(
@@ -40,6 +44,24 @@ internal static class DeploymentFactory
             }
         }
         return isCluster ? RedisDeployment.ForCluster(options, loggers, forcesFailover) : RedisDeployment.Open(options, loggers, guard);
+    }
+
+    /// <summary>
+    /// Returns the options of Aspire's Redis client if it connects to the same servers; otherwise, null. They can contain a way to sign in
+    /// that a connection string cannot express, such as Microsoft Entra ID.
+    /// </summary>
+    private static ConfigurationOptions? FindAspireOptions(IServiceProvider provider, string connectionName, ConfigurationOptions own)
+    {
+        var monitor = provider.GetRequiredService<IOptionsMonitor<ConfigurationOptions>>();
+        try
+        {
+            return Array.Find([monitor.Get(connectionName), monitor.CurrentValue], other => other.EndPoints.SequenceEqual(own.EndPoints));
+        }
+        catch (ArgumentException)
+        {
+            // The connection string has options that only this library knows.
+            return null;
+        }
     }
 
     /// <summary>

@@ -26,6 +26,8 @@ public sealed class RedisCoordinationOptions
     /// </summary>
     public JsonSerializerOptions SerializerOptions { get; } = new(JsonSerializerDefaults.Web) { IncludeFields = true };
 
+    internal Action<StackExchange.Redis.ConfigurationOptions>? ConfigureConnection { get; set; }
+
     internal Dictionary<Type, RecordOptions> Records { get; } = [];
 
     internal Dictionary<Type, EventOptions> Events { get; } = [];

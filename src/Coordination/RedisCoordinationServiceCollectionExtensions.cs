@@ -6,6 +6,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -36,11 +37,17 @@ public static class RedisCoordinationServiceCollectionExtensions
     /// The name of the connection string in <c>ConnectionStrings</c>. See <see cref="RedisConnectionString"/> for the format. If the user
     /// or the password changes in the configuration, new connections use the new values.
     /// </param>
-    public static RedisCoordinationBuilder AddRedisCoordinationCore(this IServiceCollection services, string connectionName = "redis")
+    /// <param name="configureOptions">
+    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
+    /// servers, the options start as a copy of that client's options.
+    /// </param>
+    public static RedisCoordinationBuilder AddRedisCoordinationCore(
+        this IServiceCollection services, string connectionName = "redis", Action<ConfigurationOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
         var (builder, names) = (new RedisCoordinationBuilder(services, connectionName), services.DeploymentNames());
+        builder.Configure(options => options.ConfigureConnection += configureOptions);
         if (names.Contains(connectionName))
         {
             return builder;
@@ -78,7 +85,7 @@ public static class RedisCoordinationServiceCollectionExtensions
         Add<IRedisCommands>(Create<RedisCommands>);
         Add(_ => new ServerReadings());
         Host(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
-        Host(services => ActivatorUtilities.CreateInstance<DurabilityRequirement>(
+        Host(services => ActivatorUtilities.CreateInstance<ServerRequirements>(
             services, Options(services).Durability ?? Durability.Memory));
         Host(services => services.GetRequiredService<ConsumerGroupService>());
         Host(Create<StreamMaintenance>);

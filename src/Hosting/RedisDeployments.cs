@@ -95,8 +95,8 @@ internal static class RedisDeployments
 
     /// <summary>
     /// Sets the order for the first start: primary, replicas, Sentinels. A Sentinel looks for replicas when it starts, and then only after
-    /// 10 seconds. With data from an earlier run, any server can be the primary, so only the Sentinels wait. Otherwise, they could promote a
-    /// replica with old data while the primary is still starting. Cluster nodes all start together.
+    /// 10 seconds. With data from an earlier run, any server can be the primary, so only the Sentinels wait. Otherwise, they could promote
+    /// a replica with old data while the primary is still starting. Cluster nodes all start together.
     /// </summary>
     private static void Order(RedisDeploymentResource deployment)
     {

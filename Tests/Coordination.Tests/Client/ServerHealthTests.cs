@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using AspireRedis.Client;
+using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Monitoring;
 using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
@@ -61,8 +62,8 @@ public sealed class ServerHealthTests
         // Reads the memory usage each time, because temporary buffers are released after a moment.
         async Task LimitAsync()
         {
-            var info = ReplicationState.Parse((string)(await database.ExecuteAsync("INFO", "memory"))!);
-            await SetAsync("maxmemory", $"{ReplicationState.Number(info, "used_memory") * 11 / 10}");
+            var info = NodeFields.OfInfo((string)(await database.ExecuteAsync("INFO", "memory"))!);
+            await SetAsync("maxmemory", $"{info.Number("used_memory") * 11 / 10}");
         }
 
         Task FoundAsync(string problem, Func<Task>? causeAsync = null) => Eventually.HoldsAsync(async () =>

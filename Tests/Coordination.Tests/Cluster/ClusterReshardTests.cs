@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using System.Globalization;
 using AspireRedis.Coordination.Failover.Cluster;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
@@ -19,7 +21,19 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
     public Task A_thousand_slots_move_under_load_and_nothing_fails_is_lost_doubled_or_out_of_order()
         => MoveUnderLoadAsync(1000, redis.Cluster.Topology.Primaries[0], redis.Cluster.Topology.Primaries[1]);
 
-    private async Task MoveUnderLoadAsync(int slots, RedisNode from, RedisNode to)
+    [Trait("Category", "Long")]
+    [Valkey9Fact]
+    public Task Slots_migrate_atomically_under_load_and_nothing_fails_is_lost_doubled_or_out_of_order()
+        => MoveUnderLoadAsync(500, redis.Cluster.Topology.Primaries[1], redis.Cluster.Topology.Primaries[2], isAtomic: true);
+
+    private async Task MigrateAsync(List<int> slots, RedisNode from, RedisNode to)
+    {
+        var target = (string)(await redis.Cluster.Control.ExecuteAsync(to, default, "CLUSTER", "MYID"))!;
+        await redis.Cluster.Control.ExecuteAsync(from, default, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", $"{slots[0]}", $"{slots[^1]}", "NODE", target);
+        await Eventually.TrueAsync(async () => (await redis.Cluster.PrimaryOfAsync(slots[0])).Address == to.Address, "the slots have moved");
+    }
+
+    private async Task MoveUnderLoadAsync(int slots, RedisNode from, RedisNode to, bool isAtomic = false)
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -55,8 +69,8 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
         var waiting = other.Leases.AcquireAsync($"moved:{tags[2]}", waited);
 
         // Moves several slots in parallel, because the nodes write each step to disk.
-        await Parallel.ForEachAsync(moving, new ParallelOptions { MaxDegreeOfParallelism = 8 },
-            async (slot, cancelled) => await redis.Cluster.MoveSlotAsync(slot, from, to, cancelled));
+        await (isAtomic ? MigrateAsync(moving, from, to) : Parallel.ForEachAsync(moving, new ParallelOptions { MaxDegreeOfParallelism = 8 },
+            async (slot, cancelled) => await redis.Cluster.MoveSlotAsync(slot, from, to, cancelled)));
 
         // The lease has moved with its slot. Releasing the lease on the new primary must wake the waiter.
         await held.DisposeAsync();
@@ -91,5 +105,20 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
             .Where(s => s >= slots.First && s <= slots.Last);
         var first = Math.Min(used.Min(), slots.Last - count + 1);
         return [.. Enumerable.Range(first, count)];
+    }
+}
+
+/// <summary>Marks a test that needs Valkey 9 or newer. It is skipped unless <c>REDIS_SERVER</c> names such a server.</summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class Valkey9FactAttribute : FactAttribute
+{
+    public Valkey9FactAttribute()
+    {
+        using var server = Process.Start(new ProcessStartInfo(Environment.GetEnvironmentVariable("REDIS_SERVER") ?? "redis-server", "--version")
+        {
+            RedirectStandardOutput = true,
+        })!;
+        Skip = server.StandardOutput.ReadToEnd().Split("Valkey server v=") is [_, var version]
+            && int.Parse(version.Split('.')[0], CultureInfo.InvariantCulture) >= 9 ? null : "Set REDIS_SERVER to Valkey 9 or newer.";
     }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.LocalServers;
@@ -153,7 +154,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis) : IClassFixtu
         await Eventually.HoldsAsync(() => CountAsync(writer), "the other replica's acknowledgement is enough", s_bound);
 
         await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
-        await Eventually.TrueAsync(async () => ReplicationState.Of(ReplicationState.Parse(
+        await Eventually.TrueAsync(async () => ReplicationState.Of(NodeFields.OfInfo(
             (await client.Shard.InfoAsync("replication", default)).Info)).Replicas == 2, "the replica is connected again");
         await Eventually.HoldsAsync(() => CountAsync(writer), "both replicas acknowledge writes", s_bound);
         replica.Freeze();

@@ -12,7 +12,7 @@ internal static class ClusterSnippets
     public static async Task ConnectAsync()
     {
         #region connect
-        await using var deployment = await RedisDeployment.ConnectAsync("10.0.0.1:6379,10.0.0.2:6379,topology=cluster,password=...");
+        await using var deployment = await RedisDeployment.ConnectAsync("10.0.0.1:6379,10.0.0.2:6379,password=...");
         #endregion
     }
 

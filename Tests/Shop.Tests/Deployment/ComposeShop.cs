@@ -49,7 +49,8 @@ internal sealed class ComposeShop : IAsyncDisposable
     public int Orders => _orders.Count;
 
     /// <summary>
-    /// Returns the code block of the README or the runbooks that contains the text, or else the first command in the table row for this task.
+    /// Returns the code block of the README or the runbooks that contains the text, or else the first command in the table row for this
+    /// task.
     /// </summary>
     public static string Readme(string text)
     {

@@ -112,6 +112,13 @@ public sealed class ShopSystem : IAsyncDisposable
         return await StartAsync(shop, cluster.Topology.PlainConnectionString);
     }
 
+    /// <summary>Starts the shop on the imitation of a managed service, with nothing but its connection string.</summary>
+    public static async Task<ShopSystem> StartManagedAsync(string profile)
+    {
+        var redis = await ManagedRedis.StartAsync(profile);
+        return await StartAsync(new ShopSystem(redis, redis.ConnectionString, []), redis.ConnectionString);
+    }
+
     private static async Task<ShopSystem> StartAsync(
         RedisTopologyOptions topology, ManualGateway? gateway, IEnumerable<KeyValuePair<string, string?>> settings)
     {
@@ -239,7 +246,7 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             return false;
         }
-        await Database.PublishAsync(RedisChannel.Literal($"stream-schedule:{stream}"), "");
+        await Database.PublishAsync(RedisChannel.Literal($"stream-wake:{stream}"), "schedule");
         await Eventually.TrueAsync(
             async () => await Database.SortedSetScoreAsync($"{stream}:schedule", timer) is null, $"the timer {timer} fires", LongBound);
         return true;

@@ -1,5 +1,6 @@
-using AspireRedis.Coordination.Monitoring;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Monitoring;
 using AspireRedis.LocalServers;
 using AspireRedis.Testing;
 using AspireRedis.Tool;
@@ -224,6 +225,5 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     private static Deployment First(Deployment deployment, Func<Server, Server> change)
         => deployment with { Servers = [change(deployment.Servers[0]), .. deployment.Servers.Skip(1)] };
 
-    private static Dictionary<string, string> With(IReadOnlyDictionary<string, string> info, string field, string value)
-        => new(info, StringComparer.Ordinal) { [field] = value };
+    private static NodeFields With(NodeFields info, string field, string value) => new([.. info.All, new(field, value)]);
 }

@@ -258,9 +258,10 @@ internal sealed class CommitQueue : IAsyncDisposable
         }
         if (lane.Connection is null)
         {
+            var hasRole = (await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false)).HasRole;
             var opened = await _primary.OpenDedicatedAsync("durable-writer", 2 * _options.AcknowledgeTimeout, bound, _stopped)
                 .ConfigureAwait(false);
-            lane.Connection = new CommitConnection(opened, AckPolicyOf(opened.Node));
+            lane.Connection = new CommitConnection(opened, AckPolicyOf(opened.Node, hasRole));
         }
         return lane.Connection;
     }
@@ -269,13 +270,13 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// Returns the policy for a primary. All lanes share it until the primary changes. The policy remembers replicas that have
     /// disconnected from the primary, because one of them may have been promoted.
     /// </summary>
-    private ReplicaAckPolicy AckPolicyOf(EndPoint node)
+    private ReplicaAckPolicy AckPolicyOf(EndPoint node, bool hasRole)
     {
         lock (_lock)
         {
             if (_ackPolicy?.Node.Equals(node) != true)
             {
-                _ackPolicy = new ReplicaAckPolicy(_primary.Source, node);
+                _ackPolicy = new ReplicaAckPolicy(_primary.Source, node) { HasRole = hasRole };
             }
             // Another server may now use this address.
             _ackPolicy.Invalidate();

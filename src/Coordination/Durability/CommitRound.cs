@@ -281,7 +281,8 @@ internal sealed class CommitRound(
         {
             return e;
         }
-        if (acknowledgement.Failure is { } lost)
+        // If the server rejects WAIT itself, for example because a permission is missing, a retry would only repeat the write.
+        if (acknowledgement.Failure is { } lost && (lost is not RedisServerException || RedisFailure.Of(lost) != RedisFailureKind.Final))
         {
             // The connection was lost or the node was demoted during WAIT. The primary applied the write, but a failover may lose it.
             return new RedisOutcomeUnknownException(lost);
@@ -293,7 +294,8 @@ internal sealed class CommitRound(
         }
         else
         {
-            write.Fail(new NotDurableException(acknowledgement.Required, acknowledgement.Replicas, options.AcknowledgeTimeout, result));
+            write.Fail(acknowledgement.Failure is { } rejected ? new RedisOutcomeUnknownException(rejected)
+                : new NotDurableException(acknowledgement.Required, acknowledgement.Replicas, options.AcknowledgeTimeout, result));
         }
         return null;
     }

@@ -15,6 +15,8 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
     // The last check of each primary, and the time at which it began.
     private readonly ConcurrentDictionary<RedisPrimary, (Task Check, long At)> _checks = new();
 
+    private readonly ConcurrentDictionary<RedisPrimary, Task<bool>> _hidden = new();
+
     // Never reset. Otherwise, writes would silently become less durable while a replica is down.
     private volatile bool _hasReplicas;
 
@@ -26,6 +28,7 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             return level;
         }
+        await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         var primary = deployment.PrimaryOf(key);
         if (_hasReplicas || primary.Follower is not null)
         {
@@ -41,10 +44,31 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
 
     private async Task CheckAsync(RedisPrimary primary)
     {
+        if (!(await primary.CapabilitiesAsync(CancellationToken.None).ConfigureAwait(false)).HasWait)
+        {
+            return;
+        }
         var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
-        if (NodeFields.OfInfo(info).Replicas.Any(replica => replica["state"] == "online"))
+        var replicas = NodeFields.OfInfo(info).Replicas.Where(replica => replica["state"] == "online").ToList();
+        // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT blocks all callers.
+        if (replicas is [var listed] && listed["ip"] == "0.0.0.0"
+            ? await _hidden.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false) : replicas.Count > 0)
         {
             _hasReplicas = true;
+        }
+    }
+
+    private async Task<bool> HasHiddenReplicaAsync(RedisPrimary primary)
+    {
+        try
+        {
+            return (long)await primary.RunAsync(database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster), repeatable: true)
+                .AsReadAsync().ConfigureAwait(false) > 0;
+        }
+        catch (RedisUnavailableException)
+        {
+            _hidden.TryRemove(primary, out _);
+            throw;
         }
     }
 }

@@ -39,7 +39,7 @@ internal sealed class DeploymentInspector(RedisDeployment deployment) : IDeploym
 
     private static IReadOnlyList<ReplicaStatus> Replicas(NodeFields info)
     {
-        var offset = info.Number("master_repl_offset");
+        var offset = info.FindNumber("master_repl_offset") ?? 0;
         return [.. info.Replicas.Select(r => new ReplicaStatus(
             // IPv6 addresses need brackets, like the address of the primary.
             NameOf(NodeAddress.Parse(r["ip"], r["port"])), r["state"] == "online",

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Monitoring;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
@@ -111,6 +112,15 @@ internal sealed class DurableWriter : IAsyncDisposable
         if (durability is < Durability.Memory or > Durability.Region)
         {
             throw new ArgumentOutOfRangeException(nameof(durability), durability, "This level of durability does not exist.");
+        }
+        if (primary.Follower is null)
+        {
+            await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+            primary = _deployment.PrimaryOf(keys);
+            if (!(await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false)).HasWait)
+            {
+                throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
+            }
         }
         var queue = QueueOf(primary);
         var guard = primary.Guard;

@@ -10,7 +10,8 @@ namespace AspireRedis.Coordination;
 /// reason. Safe for concurrent use.
 /// </summary>
 /// <param name="follower">
-/// The source that knows the replicas: the Sentinels or the cluster nodes; null for a deployment without failover.
+/// The source that knows the replicas: the Sentinels or the cluster nodes; null behind one address, where each connected
+/// replica could be promoted.
 /// </param>
 /// <param name="node">The address of the primary.</param>
 internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
@@ -25,6 +26,10 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
     private readonly Dictionary<string, long> _seen = new(StringComparer.Ordinal);
     private long _askedAt;
     private PromotableCount _promotable;
+    private int _connected;
+
+    /// <summary>Gets a value indicating whether the server has <c>ROLE</c>. Otherwise, its replicas cannot be counted.</summary>
+    public bool HasRole { get; init; } = true;
 
     /// <summary>Gets the address of the primary.</summary>
     public EndPoint Node => node;
@@ -36,7 +41,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
         {
             lock (_lock)
             {
-                return Count().Count;
+                return follower is null ? _connected : Count().Count;
             }
         }
     }
@@ -67,8 +72,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
         {
             lock (_lock)
             {
-                return IsStale() || (follower is not null && Stopwatch.GetElapsedTime(_askedAt) > s_reliance)
-                    || Count().Excluded is { Count: > 0 };
+                return HasRole && (IsStale() || Stopwatch.GetElapsedTime(_askedAt) > s_reliance || Count().Excluded is { Count: > 0 });
             }
         }
     }
@@ -123,8 +127,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
             {
                 _seen[name] = until;
             }
-            _promotable = default;
-            _askedAt = asked;
+            (_promotable, _askedAt, _connected) = (default, asked, answered.Replicas.Count);
         }
         return answered;
     }
@@ -140,7 +143,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
         }
     }
 
-    private bool IsStale() => follower is not null && (_askedAt == 0 || !Count().IsComplete);
+    private bool IsStale() => HasRole && follower is not null && (_askedAt == 0 || !Count().IsComplete);
 
     /// <summary>
     /// Returns the replicas that could be promoted. The result is cached until a Sentinel reports a change, because every write needs it.

@@ -29,6 +29,13 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
         // The default value depends on the provider, which is replaced below.
         copy.Ssl = source.Ssl;
         Use(copy, new CurrentCredentials(source, isForSentinel: false));
+        if (source.Defaults.Password is not null)
+        {
+            // The password is a token that expires. The provider can sign in again only on the connection for commands, so the
+            // subscriptions must share it.
+            copy.Protocol ??= RedisProtocol.Resp3;
+            copy.SharedSubscriptionConnection = true;
+        }
         return copy;
     }
 

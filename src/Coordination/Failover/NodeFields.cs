@@ -17,6 +17,8 @@ internal sealed class NodeFields
         }
     }
 
+    public IReadOnlyDictionary<string, string> All => _fields;
+
     /// <summary>
     /// Gets a primary's replicas, from fields such as <c>slave0:ip=127.0.0.1,port=6380,state=online,offset=1234,lag=0</c>.
     /// </summary>
@@ -27,8 +29,8 @@ internal sealed class NodeFields
     /// <exception cref="IOException">The reply does not contain this field.</exception>
     public string this[string name] => Find(name) ?? throw new IOException($"The node's reply does not contain '{name}'.");
 
-    /// <summary>Parses a section of <c>INFO</c>.</summary>
-    public static NodeFields OfInfo(string info) => new(Pairs(info.Split("\r\n"), ':'));
+    /// <summary>Parses a reply to <c>INFO</c>. Modules can repeat a field; only its first occurrence is used.</summary>
+    public static NodeFields OfInfo(string info) => new(Pairs(info.Split("\r\n"), ':').DistinctBy(field => field.Key));
 
     /// <summary>Parses a Sentinel's reply, in which names and values alternate.</summary>
     /// <exception cref="IOException">The reply has another format.</exception>

@@ -226,7 +226,13 @@ internal sealed class PrimaryRoute
                 _sockets.Remove(socket);
             }
         }
-        foreach (var socket in stale)
+        Reset(stale);
+    }
+
+    /// <summary>Closes sockets, and discards the data that they have not sent yet.</summary>
+    internal static void Reset(IEnumerable<Socket> sockets)
+    {
+        foreach (var socket in sockets)
         {
             try
             {

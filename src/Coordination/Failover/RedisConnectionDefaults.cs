@@ -35,7 +35,7 @@ public static class RedisConnectionDefaults
         options.HeartbeatInterval = TimeSpan.FromMilliseconds(100);
         // Without this, the client refuses to send INFO, CONFIG, REPLICAOF and most CLIENT commands.
         options.AllowAdmin = true;
-        // The library expects RESP2 replies. RESP3 changes the structure of some of them.
-        options.Protocol = RedisProtocol.Resp2;
+        // Not every proxy supports RESP3.
+        options.Protocol ??= RedisProtocol.Resp2;
     }
 }

@@ -33,9 +33,15 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
             return;
         }
         var connection = await connecting.ConfigureAwait(false);
+        await deployment.Connected.WaitAsync(s_startupWait, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (deployment.IsCluster)
+        {
+            // The cluster client logs its own connections.
+            return;
+        }
         await Watch(connection).WaitAsync(s_firstConnectionGrace, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!connection.IsConnected)
+        if (!connection.IsConnected && !deployment.IsCluster)
         {
             logger.LogWarning(
                 "Could not connect to Redis at {Nodes}. The client keeps trying. If this continues, check the connection string.",
@@ -51,7 +57,7 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         var connected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         connection.ConnectionFailed += (_, e) =>
         {
-            if (deployment.Primaries[0].Route is { IsSwitchingOver: true })
+            if (deployment.Primaries is [{ Route.IsSwitchingOver: true }])
             {
                 // The library closed the connection itself.
                 logger.LogInformation("The {ConnectionType} connection to {Node} is moving to the new primary.", e.ConnectionType,

@@ -63,6 +63,7 @@ internal sealed class ServerMonitor(
     /// <summary>Reads the state of each primary once.</summary>
     internal async Task RefreshAsync(CancellationToken cancellationToken)
     {
+        await Task.WhenAny(deployment.WaitUntilStartedAsync(cancellationToken).AsTask()).ConfigureAwait(false);
         foreach (var primary in deployment.Primaries)
         {
             TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
@@ -76,6 +77,11 @@ internal sealed class ServerMonitor(
             var (node, info) = await query.ConfigureAwait(false);
             var reading = new ServerReading(node, info, readings.GetValueOrDefault(primary.Index), clock.GetUtcNow());
             reading = reading with { FreeDisk = await ReportedAsync("redis:disk").ConfigureAwait(false) ?? reading.FreeDisk };
+            if (reading.EvictionPolicy is { } policy && policy != readings.GetValueOrDefault(primary.Index)?.EvictionPolicy)
+            {
+                logger.LogWarning("When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. Set its "
+                    + "maxmemory-policy (the eviction policy) to noeviction.", reading.Node, policy);
+            }
             readings[primary.Index] = reading;
             Record(reading, tags);
             if (await ReportedAsync("redis:backup").ConfigureAwait(false) is { } backup)
@@ -113,7 +119,10 @@ internal sealed class ServerMonitor(
     private static void Record(ServerReading reading, TagList tags)
     {
         s_memory.Record(reading.Memory, tags);
-        s_maxMemory.Record(reading.MaxMemory, tags);
+        if (reading.MaxMemory > 0)
+        {
+            s_maxMemory.Record(reading.MaxMemory, tags);
+        }
         s_evicted.Add(reading.NewlyEvicted, tags);
         s_rejected.Add(reading.NewlyRejected, tags);
         foreach (var file in ServerReading.Writes.Values)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Monitoring;
@@ -25,25 +26,27 @@ internal sealed record ServerReading
     /// <param name="at">The time of this reading.</param>
     public ServerReading(EndPoint? node, string reply, ServerReading? before, DateTimeOffset at)
     {
-        var info = ReplicationState.Parse(reply);
+        var info = NodeFields.OfInfo(reply);
         At = at;
         Node = node is null ? "" : EndPointCollection.ToString(node);
-        RunId = info["run_id"];
+        RunId = info.Find("run_id");
         Memory = Number("used_memory");
         MaxMemory = Number("maxmemory") is > 0 and var limit ? limit : Number("total_system_memory");
-        FailedWrites = [.. Writes.Where(w => info.GetValueOrDefault(w.Key) == "err").Select(w => w.Value)];
-        FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address)
-            ? LocalServer.DiskOf(info["process_id"])?.Free : null;
+        EvictionPolicy = info.Find("maxmemory_policy") is { } policy and not "noeviction" && info.Find("maxmemory") != "0" ? policy : null;
+        FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
+        FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address) && info.Find("process_id") is { } process
+            ? LocalServer.DiskOf(process)?.Free : null;
         Replication = ReplicationState.Of(info);
         MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.Replicas);
         (Evicted, Rejected) = (Number("evicted_keys"), Number("rejected_connections"));
         // A restarted server counts from 0 again.
-        var same = before?.RunId == RunId ? before : this;
+        var same = before is not null && before.RunId == RunId ? before : this;
         (NewlyEvicted, NewlyRejected) = (Evicted - same.Evicted, Rejected - same.Rejected);
         LastEviction = NewlyEvicted > 0 ? at : before?.LastEviction;
         LastRejection = NewlyRejected > 0 ? at : before?.LastRejection;
 
-        long Number(string name) => ReplicationState.Number(info, name);
+        // Managed services leave out many fields.
+        long Number(string name) => info.FindNumber(name) ?? 0;
     }
 
     public DateTimeOffset At { get; }
@@ -54,8 +57,11 @@ internal sealed record ServerReading
     /// <summary>The memory that the primary uses, in bytes.</summary>
     public long Memory { get; }
 
-    /// <summary>The memory limit of the primary, in bytes. Without a limit, this is the memory of its machine.</summary>
+    /// <summary>The memory limit of the primary, or else the memory of its machine, in bytes; 0 if it is not known.</summary>
     public long MaxMemory { get; }
+
+    /// <summary>The policy by which the primary deletes keys when its memory is full; null if it is not known to delete any.</summary>
+    public string? EvictionPolicy { get; }
 
     /// <summary>The files that the primary failed to write at the last attempt: <c>aof</c>, <c>aof_rewrite</c> or <c>rdb</c>.</summary>
     public IReadOnlyList<string> FailedWrites { get; }
@@ -80,7 +86,7 @@ internal sealed record ServerReading
     /// <summary>The time at which this process last noticed rejected connections; null if it never has.</summary>
     public DateTimeOffset? LastRejection { get; }
 
-    private string RunId { get; }
+    private string? RunId { get; }
 
     private long Evicted { get; }
 

@@ -36,6 +36,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
     {
         ArgumentNullException.ThrowIfNull(handler);
         var type = types.Of(typeof(T));
+        await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         // In a cluster, messages in a sharded channel reach only the nodes of its shard. Other messages reach all nodes.
         var subscription = type.IsSharded
             ? new ChannelSubscription<T>(() => deployment.PrimaryOf(SlotKeyOf(type)).Connection,

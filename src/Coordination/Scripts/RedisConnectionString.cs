@@ -92,14 +92,17 @@ public static class RedisConnectionString
     /// <param name="find">Returns the current connection string; null if there is none.</param>
     /// <param name="options">The options to update. New connections use them.</param>
     internal static void FollowCredentials(IConfiguration configuration, Func<string?> find, ConfigurationOptions options)
-        => ChangeToken.OnChange(configuration.GetReloadToken, () =>
+    {
+        // The options may have other credentials than the connection string, for example a token. Keep them until the string changes.
+        var applied = find();
+        ChangeToken.OnChange(configuration.GetReloadToken, () =>
         {
             try
             {
-                if (find() is { Length: > 0 } text)
+                if (find() is { Length: > 0 } text && text != applied)
                 {
                     var current = Parse(text);
-                    (options.User, options.Password) = (current.User, current.Password);
+                    (options.User, options.Password, applied) = (current.User, current.Password, text);
                     (options.SentinelUser, options.SentinelPassword) = (current.SentinelUser, current.SentinelPassword);
                 }
             }
@@ -108,6 +111,7 @@ public static class RedisConnectionString
                 // The configuration file may have been read while it was being written. Keep the previous password until the next change.
             }
         });
+    }
 
     /// <summary>Replaces each URL in a connection string with its host and port.</summary>
     /// <returns>The other settings from the URLs; null if the connection string contains no URL.</returns>

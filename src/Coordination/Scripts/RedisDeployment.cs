@@ -1,5 +1,7 @@
+using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Failover.Tls;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
@@ -24,17 +26,27 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class RedisDeployment : IAsyncDisposable
 {
-    // Either this field or the next one is set, but not both.
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
+
+    // Null if the connection string says that this is a cluster.
     private readonly RedisPrimary? _primary;
-    private readonly ClusterPrimaries? _cluster;
-    private readonly IReadOnlyList<RedisPrimary> _single;
+    private readonly IReadOnlyList<RedisPrimary> _single = [];
     private readonly Func<ConfigurationOptions> _options;
     private readonly PrimaryFollower? _follower;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _watching = Task.CompletedTask;
+
+    // Takes precedence over the primary, as soon as the server has turned out to be a cluster.
+    private volatile ClusterPrimaries? _cluster;
+    private volatile IConnectionMultiplexer? _checked;
+    private volatile Exception? _refusal;
+    private volatile bool _isReached;
 
     /// <summary>Initializes a new instance that uses an existing connection. It does not connect before it is first used.</summary>
     /// <remarks>
     /// The deployment never closes this connection, and does not follow failovers itself. With Sentinels, StackExchange.Redis finds the new
-    /// primary, but this takes longer. To follow failovers faster, use
+    /// primary, but this takes longer. If the connection leads to a Redis Cluster, all calls throw a <see cref="NotSupportedException"/>.
+    /// To follow failovers faster, or to use a cluster, call
     /// <see cref="ConnectAsync(ConfigurationOptions, ILoggerFactory?, IWriteGuardProvider?)"/>, or <c>AddRedisCoordination</c> in a host.
     /// </remarks>
     /// <param name="shared">Returns the shared connection. It is called for each command, and may throw while Redis is unavailable.</param>
@@ -47,33 +59,41 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(shared);
         ArgumentNullException.ThrowIfNull(options);
-        _primary = new RedisPrimary(shared, options, guard?.Guard);
-        _single = [_primary];
         _options = options;
-        if (guard is not null)
-        {
-            guard.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
-        }
+        _single = [_primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard)];
+        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
     }
 
-    private RedisDeployment(
-        ConfigurationOptions options, PrimaryFollower follower, Task<ConnectionMultiplexer> connecting, IWriteGuardProvider? guard)
-        : this(
-            () => connecting.IsCompletedSuccessfully ? connecting.Result : throw new RedisConnectionException(
-                ConnectionFailureType.UnableToConnect, CommandFlags.None, "This process has not been able to connect to Redis yet.",
-                connecting.Exception?.InnerException),
-            () => options, guard)
+    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
     {
-        _follower = follower;
-        Connecting = connecting;
-        _primary!.Starting = Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout));
+        var forCluster = options.Clone();
+        _options = () => options;
+        _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>());
+        _follower.Attach(options);
+        // A region has its own Sentinels, and its servers are replicas while it is a standby.
+        var address = options.Tunnel is PrimaryTunnel || guard is not null ? null : new AddressFollower(
+            options.Tunnel, TimeSpan.FromMilliseconds(options.AsyncTimeout / 2), loggers.CreateLogger<AddressFollower>());
+        options.Tunnel = address ?? options.Tunnel;
+        var connecting = Connecting = ConnectionAttempt.ConnectAsync(options);
+        _single = [_primary = new RedisPrimary(Shared, _options, guard?.Guard, PrimaryOf) { Address = address }];
+        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
+        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout))
+            : Background.Run(() => DetectTopologyAsync(forCluster, loggers));
+        _watching = address is null ? _watching : Background.Run(async () =>
+        {
+            await _primary.Starting.ConfigureAwait(false);
+            await (_checked is { } single ? address.WatchAsync(single, _stopping.Token) : Task.CompletedTask).ConfigureAwait(false);
+        });
+
+        IConnectionMultiplexer Shared() => _checked ?? (address is null && connecting.IsCompletedSuccessfully ? connecting.Result
+            : throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None,
+                _refusal?.Message ?? "This process has not been able to connect to Redis yet.", connecting.Exception?.InnerException));
     }
 
     private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
     {
         _options = () => options;
-        _single = [];
-        _cluster = new ClusterPrimaries(new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover), options);
+        _cluster = FollowCluster(options, loggers, forcesFailover);
     }
 
     /// <summary>
@@ -81,7 +101,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// which you can use for pub/sub but not for keys.
     /// </summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
-    public IConnectionMultiplexer Connection => (_primary ?? _cluster!.Any).Connection;
+    public IConnectionMultiplexer Connection => (_cluster?.Any ?? _primary!).Connection;
 
     /// <summary>
     /// Gets the database of the shared connection. In a cluster, it contains the keys of only one shard, so use <see cref="DatabaseOf"/>
@@ -93,7 +113,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <see cref="RunAsync"/> avoids both problems.
     /// </remarks>
     /// <inheritdoc cref="Connection" path="/exception"/>
-    public IDatabase Database => (_primary ?? _cluster!.Any).Database;
+    public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
 
     /// <summary>Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.</summary>
     internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
@@ -114,11 +134,11 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the task that opens the shared connection; null for a cluster or an existing connection.</summary>
     internal Task<ConnectionMultiplexer>? Connecting { get; }
 
-    /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
-    internal Task Connected => _cluster?.Cluster.TopologyReady ?? Connecting ?? Task.CompletedTask;
-
     /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
     internal Task SlotMapChanged => _cluster!.Cluster.SlotMapChanged;
+
+    /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
+    internal Task Connected => Connecting is null ? _cluster?.Cluster.TopologyReady ?? Task.CompletedTask : ConnectOnceAsync();
 
     /// <summary>Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.</summary>
     /// <remarks>
@@ -131,8 +151,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     public IDatabase DatabaseOf(RedisKey key) => PrimaryOf(key).Database;
 
     /// <summary>
-    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. With Sentinels, the deployment follows every failover to the
-    /// new primary. In a host, use <c>AddRedisCoordination</c> instead.
+    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The deployment detects a Redis Cluster, and follows every
+    /// failover to the new primary. In a host, use <c>AddRedisCoordination</c> instead.
     /// </summary>
     /// <param name="options">
     /// The servers, or the Sentinels with a service name, and the credentials. The method does not modify the options. If you change the
@@ -163,12 +183,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
     internal static RedisDeployment Open(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
-    {
-        var own = OwnOptions(options);
-        var follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>());
-        follower.Attach(own);
-        return new RedisDeployment(own, follower, ConnectionAttempt.ConnectAsync(own), guard);
-    }
+        => new(OwnOptions(options), loggers, guard);
 
     /// <summary>
     /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use <c>AddRedisCoordination</c>
@@ -202,16 +217,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.</summary>
     internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
-    {
-        ArgumentNullException.ThrowIfNull(options);
-        if (!string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0))
-        {
-            throw new ArgumentException(
-                "The connection string of a cluster must list some of its nodes. It cannot have a serviceName, a proxy, or a database other than 0.",
-                nameof(options));
-        }
-        return new RedisDeployment(OwnOptions(options), loggers, forcesFailover);
-    }
+        => new(OwnOptions(options), loggers, forcesFailover);
 
     private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
     {
@@ -226,8 +232,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <param name="connectionString">
-    /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for Sentinels. For a Redis
-    /// Cluster, add <c>topology=cluster</c>. Adding <c>failover=forced</c> sets the parameter <c>forcesFailover</c> of
+    /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for Sentinels. A Redis
+    /// Cluster is detected. Adding <c>topology=cluster,failover=forced</c> sets the parameter <c>forcesFailover</c> of
     /// <see cref="ConnectClusterAsync"/> to true. A server can also be a URL: <c>redis://user:password@host:port/database</c>. For TLS, see
     /// <see cref="RedisConnectionString"/>.
     /// </param>
@@ -304,6 +310,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.</summary>
     public async ValueTask DisposeAsync()
     {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_cluster is not null)
         {
             await _cluster.Cluster.DisposeAsync().ConfigureAwait(false);
@@ -320,7 +328,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>Returns the primary that stores a key.</summary>
-    internal RedisPrimary PrimaryOf(RedisKey key) => _primary ?? _cluster!.PrimaryOf(key);
+    internal RedisPrimary PrimaryOf(RedisKey key) => _cluster?.PrimaryOf(key) ?? _primary!;
 
     /// <summary>Returns the primary that stores all keys of a script.</summary>
     /// <exception cref="ArgumentException">The keys are in different slots of a cluster.</exception>
@@ -328,6 +336,68 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentOutOfRangeException.ThrowIfZero(keys.Length);
-        return _primary ?? _cluster!.PrimaryOf(keys);
+        return _cluster?.PrimaryOf(keys) ?? _primary!;
+    }
+
+    /// <summary>Waits until the topology is known, so that <see cref="PrimaryOf(RedisKey)"/> returns the right primary.</summary>
+    /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
+    internal ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
+        => _primary?.WaitUntilStartedAsync(cancellationToken) ?? default;
+
+    private async Task ConnectOnceAsync()
+    {
+        var connection = await Connecting!.ConfigureAwait(false);
+        // The connection to a cluster is closed as soon as it is recognized.
+        await (connection.IsConnected || _isReached ? _primary!.Starting : Task.CompletedTask).ConfigureAwait(false);
+    }
+
+    private static bool LeadsToCluster(IConnectionMultiplexer connection)
+        => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
+
+    private static ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+        => !string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0)
+            ? throw new ArgumentException(
+                "The connection string of a cluster must list some of its nodes. It cannot have a serviceName, a proxy, or a database other than 0.",
+                nameof(options))
+            : new(new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover), options);
+
+    /// <summary>Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.</summary>
+    private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
+    {
+        if (connection != _checked && connection.IsConnected)
+        {
+            _checked = !LeadsToCluster(connection) ? connection : throw new NotSupportedException(
+                "An existing connection cannot be used with a Redis Cluster. Pass its options to RedisDeployment.ConnectAsync instead.");
+        }
+        return connection;
+    }
+
+    /// <summary>Waits until a server answers. Then keeps the connection, or replaces it by the connections to a cluster.</summary>
+    private async Task DetectTopologyAsync(ConfigurationOptions options, ILoggerFactory loggers)
+    {
+        var connection = await Connecting!.ConfigureAwait(false);
+        while (!connection.IsConnected)
+        {
+            _primary!.DiagnoseIfDisconnected(connection);
+            await Task.Delay(s_look, _stopping.Token).ConfigureAwait(false);
+        }
+        _isReached = true;
+        if (!LeadsToCluster(connection))
+        {
+            _checked = connection;
+            return;
+        }
+        await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
+        await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
+        try
+        {
+            _cluster = FollowCluster(options, loggers, forcesFailover: false);
+            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.RetryTimeout, _stopping.Token))
+                .ConfigureAwait(false);
+        }
+        catch (ArgumentException e)
+        {
+            _refusal = e;
+        }
     }
 }

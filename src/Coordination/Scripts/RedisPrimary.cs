@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Monitoring;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -38,8 +39,13 @@ internal sealed class RedisPrimary(
     // Cached, because every command reads it.
     private StrongBox<IPrimarySource?>? _source;
 
-    /// <summary>Gets or sets the task that calls wait for while the first connection is being opened.</summary>
+    private Task<ServerCapabilities>? _capabilities;
+
+    /// <summary>Gets or sets the task that calls wait for until the first connection is open and the topology is known.</summary>
     public Task Starting { get; set; } = Task.CompletedTask;
+
+    /// <summary>Gets the object that follows a failover behind one address; null with Sentinels and in a cluster.</summary>
+    public AddressFollower? Address { get; init; }
 
     /// <summary>Gets the shared connection. Do not send blocking commands through it.</summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
@@ -98,6 +104,32 @@ internal sealed class RedisPrimary(
     /// <summary>Gets the guard that allows writes only in the active region; null if there are no regions.</summary>
     public IWriteGuard? Guard => guard;
 
+    /// <summary>Waits until <see cref="Starting"/> has completed.</summary>
+    /// <exception cref="RedisUnavailableException">This took longer than <see cref="RetryTimeout"/>.</exception>
+    public async ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
+    {
+        if (!Starting.IsCompleted)
+        {
+            await Starting.WaitAsync(RetryTimeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (!Starting.IsCompleted)
+            {
+                throw new RedisUnavailableException(_diagnosis ?? NoPrimary());
+            }
+        }
+    }
+
+    /// <summary>Returns the commands that the server offers. The server is asked once.</summary>
+    /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
+    public Task<ServerCapabilities> CapabilitiesAsync(CancellationToken cancellationToken)
+    {
+        if (_capabilities is not { IsFaulted: false } known)
+        {
+            _capabilities = known = Follower is null ? ServerCapabilities.ReadAsync(this) : Task.FromResult(ServerCapabilities.All);
+        }
+        return known.WaitAsync(cancellationToken);
+    }
+
     /// <summary>Returns the script with the guard's check, if the script needs one.</summary>
     public RedisScript Guarded(RedisScript script) => guard is null || script.IsForAnyRegion ? script : script.Guarded(guard);
 
@@ -147,6 +179,7 @@ internal sealed class RedisPrimary(
     /// </summary>
     public void ReportFailure(Exception failure)
     {
+        Address?.Refresh();
         if (Source is { } source && (RedisFailure.IsOnOtherNode(failure) || RedisFailure.IsUnblocked(failure)))
         {
             source.Refresh();
@@ -241,7 +274,10 @@ internal sealed class RedisPrimary(
         Func<IDatabase, bool, Task<T>> sendAsync, RedisKey? key, bool repeatable, bool isGuarded, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var (at, byText, mayBeApplied) = (this, false, false);
+        await WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+        // The deployment may have turned out to be a cluster in the meantime.
+        var at = Source is null && key is { } first && owner is not null ? owner(first) : this;
+        var (byText, mayBeApplied) = (false, false);
         // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
         var epoch = guard is not null && (isGuarded || Route is { Primary: null })
             ? await guard.EnterAsync(cancellationToken).ConfigureAwait(false) : -1;
@@ -345,8 +381,7 @@ internal sealed class RedisPrimary(
     private ValueTask<IDatabase> GetDatabaseAsync(PrimaryRoute? route, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        return (Starting.IsCompleted ? route?.Gate : Starting) is { } gate ? GetDatabaseAsync(gate, cancellationToken)
-            : new ValueTask<IDatabase>(GetDatabase());
+        return route?.Gate is { } gate ? GetDatabaseAsync(gate, cancellationToken) : new ValueTask<IDatabase>(GetDatabase());
     }
 
     private async ValueTask<IDatabase> GetDatabaseAsync(Task gate, CancellationToken cancellationToken)
@@ -395,7 +430,7 @@ internal sealed class RedisPrimary(
     /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the error. This method is
     /// not used with Sentinels or in a cluster.
     /// </summary>
-    private void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
+    public void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
     {
         if (connection.IsConnected)
         {

@@ -34,6 +34,9 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     private int _underWay;
     private int _scheduled;
 
+    // A proxy can look like a single server, but still require that the keys of a script are in one slot.
+    private volatile bool _needsOneSlot;
+
     /// <summary>Runs the script for one call, either alone or as part of a group.</summary>
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> CallAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
@@ -49,7 +52,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             calls.Add(call);
         }
-        if (calls.Count > 1 && calls[0].Deployment.IsCluster)
+        if (calls.Count > 1 && (_needsOneSlot || calls[0].Deployment.IsCluster))
         {
             foreach (var sameSlot in calls.GroupBy(static c => KeySlot.Of(c.Keys[0])).ToList())
             {
@@ -124,6 +127,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
             // The group was refused as a whole, for example because the user has no permission for one of its keys.
+            _needsOneSlot |= e.HasCode("CROSSSLOT");
             calls.ForEach(call => _ = SendAloneAsync(call));
         }
         catch (Exception e)

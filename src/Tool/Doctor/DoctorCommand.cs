@@ -14,16 +14,17 @@ internal static class DoctorCommand
         var connection = new Argument<string?>("connection")
         {
             Arity = ArgumentArity.ZeroOrOne,
-            Description = "HOST:PORT, HOST:PORT,...,serviceName=NAME for Sentinel, or HOST:PORT,...,topology=cluster. "
+            Description = "HOST:PORT, or HOST:PORT,...,serviceName=NAME for Sentinel. "
                 + "It can also be a NAME whose connection string is in $ConnectionStrings__NAME. "
                 + $"The default is ${ConnectionChoice.Variable}, or else the deployment of ./run. "
                 + "Other users can read command lines, so pass a password in the variable or with --file.",
         }.RejectOptions();
         var file = new Option<string?>("--file") { Description = "A file with the connection string." };
         var rules = new Option<bool>("--rules") { Description = "List the rules and exit." };
-        var command = new Command(Name, "Finds problems in a running Redis deployment and suggests fixes. It changes nothing.")
+        var trial = new Option<bool>("--try") { Description = "Use each feature once with keys of its own, and delete these keys." };
+        var command = new Command(Name, "Finds problems in a running Redis deployment and suggests fixes. Only --try writes to it.")
         {
-            connection, file, rules,
+            connection, file, rules, trial,
         };
         command.Validators.Add(result =>
         {
@@ -40,6 +41,13 @@ internal static class DoctorCommand
                 return ExitCode.Success;
             }
             var choice = ConnectionChoice.Make(parse.GetValue(connection), parse.GetValue(file), Environment.GetEnvironmentVariable);
+            if (parse.GetValue(trial))
+            {
+                choice.Map?.ApplyTo(choice.Options);
+                var results = await FeatureTrial.RunAsync(choice.Options, cancellationToken);
+                parse.Write(results, string.Join('\n', results));
+                return results.All(result => result.Error is null || result.IsOptional) ? ExitCode.Success : ExitCode.ProblemsFound;
+            }
             var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
             var findings = Rule.Examine(deployment);
             parse.Write(

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
+using AspireRedis.Coordination.Failover.Cluster;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Failover.Tls;
@@ -64,6 +65,26 @@ internal static class NodeTls
         }
         var given = options.Clone();
         return name => OptionsFor(given, node() is { } known ? HostOf(known) : name);
+    }
+
+    /// <summary>
+    /// Sets <c>sslHost</c> to the name in the connection string if a cluster's certificate is valid for this name, but not for the address
+    /// that the node announces. Some managed services announce IP addresses, and use one certificate for all nodes.
+    /// </summary>
+    public static async Task UseSeedNameIfNeededAsync(ConfigurationOptions options, CancellationToken cancellationToken)
+    {
+        if (options is not { Ssl: true, EndPoints: [DnsEndPoint seed, ..] } || ConfiguredHost(options) is not null)
+        {
+            return;
+        }
+        var link = new NodeLink(seed, reachedAt: null, options, RedisPrimary.RetryTimeout);
+        await using var linkScope = link.ConfigureAwait(false);
+        if (await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false) is [string nodes]
+            && ClusterView.Parse(nodes, seed).Nodes.First(node => node.IsSelf).Address is { } announced
+            && await NodeConnection.DiagnoseAsync(options, announced, cancellationToken).ConfigureAwait(false) is TlsMismatchException)
+        {
+            options.SslHost = seed.Host;
+        }
     }
 
     /// <summary>Performs the TLS handshake with a node.</summary>

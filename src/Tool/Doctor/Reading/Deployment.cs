@@ -17,12 +17,15 @@ internal sealed record Deployment(string? Service, IReadOnlyList<Server> Servers
 
     public IEnumerable<Server> Replicas => Servers.Where(s => !s.IsPrimary);
 
+    public bool IsManaged => Servers.All(s => s.IsManaged);
+
     /// <summary>Returns a one-line summary.</summary>
     public string Describe()
     {
         var products = string.Join(" and ", Servers.Select(s => s.Product).Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal));
         var servers = $"{Count(Primaries.Count(), "primary", "primaries")}, {Count(Replicas.Count(), "replica", "replicas")}";
-        return Cluster is not null ? $"A Redis Cluster: {servers}, {products}"
+        return IsManaged ? $"A managed {(Cluster is null ? "server" : "cluster")}: {products}"
+            : Cluster is not null ? $"A Redis Cluster: {servers}, {products}"
             : Service is null ? $"{servers} without Sentinels, {products}"
             : $"{Service}: {servers}, {Count(Sentinels.Count, "Sentinel", "Sentinels")}, {products}";
     }

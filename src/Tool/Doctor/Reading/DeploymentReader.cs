@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Net;
-using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Failover.Tls;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Doctor.Reading;
@@ -24,6 +24,7 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         {
             (sentinels, nodes) = await SentinelsAsync(service, cancellationToken);
         }
+        await NodeTls.UseSeedNameIfNeededAsync(choice.Options, cancellationToken);
         var (servers, cluster) = await ServersAsync(nodes, cancellationToken);
         return servers.Count == 0 ? throw Unreachable("No Redis server responds")
             : new Deployment(service, servers, sentinels, cluster, _silent, _streams,
@@ -74,7 +75,7 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         {
             var server = await ServerReader.ReadAsync(node, choice.Options.Ssl, cancellationToken);
             // A server can have several addresses.
-            if (!servers.TryAdd(server.Info["run_id"], server))
+            if (!servers.TryAdd(server.Info.Find("run_id") ?? server.Address, server))
             {
                 return [];
             }
@@ -82,15 +83,15 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             {
                 await StreamsAsync(node, cancellationToken);
             }
-            if (server.Info.GetValueOrDefault("cluster_enabled") == "1")
+            if (server.Info.Find("cluster_enabled") == "1")
             {
                 var view = ClusterView.Parse((string)(await node.AskAsync(cancellationToken, "CLUSTER", "NODES"))!, EndPointCollection.TryParse(node.Address)!);
                 cluster ??= view;
                 return view.Nodes.Where(n => !n.IsUnknown).Select(n => n.Address!);
             }
             // Sentinels list all servers. Without Sentinels, primaries and replicas list each other.
-            return !string.IsNullOrEmpty(choice.Options.ServiceName) ? []
-                : server.IsPrimary ? ReplicationState.ReplicasOf(server.Info).Select(r => AddressOf(r)!)
+            return !string.IsNullOrEmpty(choice.Options.ServiceName) || server.IsManaged ? []
+                : server.IsPrimary ? server.Info.Replicas.Select(r => NodeAddress.Parse(r["ip"], r["port"])!)
                 : [NodeAddress.Parse(server.Info["master_host"], server.Info["master_port"])!];
         }, cancellationToken);
         return ([.. servers.Values.OrderBy(s => !s.IsPrimary).ThenBy(s => s.Address, StringComparer.Ordinal)], cluster);

@@ -27,6 +27,9 @@ internal sealed class Node : IAsyncDisposable
     /// <summary>Gets a value indicating whether the node accepts clients without a password.</summary>
     public bool IsOpen { get; }
 
+    /// <summary>Gets a value indicating whether the last rejected command lacked only a permission.</summary>
+    public bool LacksPermission { get; private set; }
+
     /// <param name="address">The address that the node announces.</param>
     /// <param name="choice">The credentials and the endpoint map.</param>
     /// <param name="refused">Receives the commands that the node rejects.</param>
@@ -81,6 +84,7 @@ internal sealed class Node : IAsyncDisposable
         }
         catch (RedisServerException e)
         {
+            LacksPermission = e.Kind == RedisErrorKind.NoPermission;
             lock (_refused)
             {
                 // The error code is enough, because the full message is long.

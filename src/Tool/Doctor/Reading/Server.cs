@@ -1,4 +1,4 @@
-using System.Globalization;
+using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Monitoring;
 
 namespace AspireRedis.Tool.Doctor.Reading;
@@ -17,17 +17,20 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <param name="Almighty">The services that connect as a user with all permissions, each with the name of the user.</param>
 /// <param name="Refusals">The permissions that users recently needed but did not have.</param>
 /// <param name="Machine">The state of the server's machine; null for a remote machine.</param>
-internal sealed record Server(string Address, bool IsLocal, bool IsEncrypted, bool IsOpen, IReadOnlyDictionary<string, string> Info,
+internal sealed record Server(string Address, bool IsLocal, bool IsEncrypted, bool IsOpen, NodeFields Info,
     IReadOnlyDictionary<string, string> Settings, TimeSpan RoundTrip, TimeSpan Clock, IReadOnlyList<string> Almighty,
     IReadOnlyList<Refusal> Refusals, Machine? Machine)
 {
-    public bool IsPrimary => Info["role"] == "master";
+    public bool IsPrimary => Info.Find("role") != "slave";
+
+    /// <summary>Gets a value indicating whether a vendor operates the server. Its settings and replicas are then out of reach.</summary>
+    public bool IsManaged { get; init; }
 
     /// <summary>Gets the Redis version that the server is compatible with.</summary>
-    public string Version => Info["redis_version"];
+    public string Version => Info.Find("redis_version") ?? "";
 
     /// <summary>Gets the product and its version, such as <c>Redis 8.0.2</c> or <c>Valkey 9.1.0</c>.</summary>
-    public string Product => Info.TryGetValue("valkey_version", out var valkey) ? $"Valkey {valkey}" : $"Redis {Version}";
+    public string Product => Info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : $"Redis {Version}";
 
     /// <summary>Gets a value indicating whether the server accepts only local clients.</summary>
     public bool ListensToLoopbackOnly => Settings.TryGetValue("bind", out var bind)
@@ -36,13 +39,10 @@ internal sealed record Server(string Address, bool IsLocal, bool IsEncrypted, bo
         : IsLocal;
 
     /// <summary>Returns a setting as a number; null if unknown.</summary>
-    public long? Number(string setting) => Number(Settings, setting);
+    public long? Number(string setting) => new NodeFields(Settings).FindNumber(setting);
 
     /// <summary>Returns a field of <c>INFO</c> as a number; null if missing.</summary>
-    public long? Measure(string field) => Number(Info, field);
-
-    private static long? Number(IReadOnlyDictionary<string, string> fields, string name)
-        => fields.TryGetValue(name, out var text) && long.TryParse(text, CultureInfo.InvariantCulture, out var number) ? number : null;
+    public long? Measure(string field) => Info.FindNumber(field);
 }
 
 /// <summary>A permission that a user needed but did not have.</summary>

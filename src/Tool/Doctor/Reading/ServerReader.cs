@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Coordination;
+using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Monitoring;
 
 namespace AspireRedis.Tool.Doctor.Reading;
@@ -22,12 +22,15 @@ internal static class ServerReader
 
     public static async Task<Server> ReadAsync(Node node, bool isEncrypted, CancellationToken cancellationToken)
     {
-        var info = ReplicationState.Parse((string)(await node.AskAsync(cancellationToken, "INFO"))!);
+        var info = NodeFields.OfInfo((string)(await node.AskAsync(cancellationToken, "INFO"))!);
         var settings = Replies.Texts(await node.TryAsync(cancellationToken, ["CONFIG", "GET", .. s_settings]));
+        // Vendors remove CONFIG, or let it report only a few settings.
+        var isManaged = settings.Count == 0 && !node.LacksPermission;
         var (roundTrip, clock) = await TimeAsync(node, cancellationToken);
         return new Server(node.Address, node.IsLocal, isEncrypted, node.IsOpen, info, settings, roundTrip, clock,
             await AlmightyAsync(node, cancellationToken), await RefusalsAsync(node, cancellationToken),
-            node.IsLocal && info.TryGetValue("process_id", out var id) ? MachineOf(id) : null);
+            node.IsLocal && !isManaged && info.Find("process_id") is { } id ? MachineOf(id) : null)
+        { IsManaged = isManaged };
     }
 
     private static async Task<(TimeSpan RoundTrip, TimeSpan Clock)> TimeAsync(Node node, CancellationToken cancellationToken)

@@ -23,12 +23,15 @@ internal static class ClusterRules
         new("shard-without-replica", Severity.Error,
             "The shop rejects orders in this shard, because no replica can acknowledge them. If the primary fails, the shard is unavailable.",
             "start another node and run CLUSTER REPLICATE PRIMARY-ID on it",
+            // Some vendors do not list their replicas as nodes.
             d => (d.Cluster?.Nodes ?? []).Where(n => n is { IsPrimary: true, IsFailed: false, Slots.Count: > 0 }
+                && !d.Primaries.Any(s => s.IsManaged && s.Address == n.Name && s.Measure("connected_slaves") > 0)
                 && !d.Cluster!.Nodes.Any(r => r.PrimaryId == n.Id && !r.IsFailed)).Select(n => new Fault(n.Name, "it has no replica"))),
         new("few-primaries", Severity.Error,
             "A failover needs a majority of the primaries. With fewer than three primaries, the loss of one makes a failover impossible.",
             "add primaries with redis-cli --cluster add-node, then run --cluster rebalance --cluster-use-empty-masters",
-            d => d.Cluster?.Nodes.Count(n => n is { IsPrimary: true, Slots.Count: > 0 }) is < LeastPrimaries and var count
+            // A vendor replaces a primary without a vote.
+            d => !d.IsManaged && d.Cluster?.Nodes.Count(n => n is { IsPrimary: true, Slots.Count: > 0 }) is < LeastPrimaries and var count
                 ? [new Fault("the cluster", string.Create(CultureInfo.InvariantCulture, $"primaries with slots: {count}"))] : []),
     ];
 

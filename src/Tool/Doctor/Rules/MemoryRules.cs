@@ -9,9 +9,9 @@ internal static class MemoryRules
     [
         new("eviction", Severity.Error,
             "When memory is full, Redis deletes leases, events and orders instead of rejecting writes.",
-            "CONFIG SET maxmemory-policy noeviction",
-            d => d.Servers.Where(s => s.Settings.TryGetValue("maxmemory-policy", out var policy) && policy != "noeviction")
-                .Select(s => new Fault(s.Address, $"maxmemory-policy is {s.Settings["maxmemory-policy"]}"))),
+            "CONFIG SET maxmemory-policy noeviction; with a managed service, change its eviction policy (docs/managed-redis.md)",
+            d => d.Servers.Where(s => s.Info.Find("maxmemory_policy") is not (null or "noeviction"))
+                .Select(s => new Fault(s.Address, $"maxmemory-policy is {s.Info["maxmemory_policy"]}"))),
         new("no-maxmemory", Severity.Warning,
             "When the machine runs out of memory, the operating system kills the server. With a limit, Redis only rejects writes.",
             "CONFIG SET maxmemory BYTES, at most 60 % of the machine's memory, because snapshots and replication need more",

@@ -29,15 +29,15 @@ internal static class PersistenceRules
 
     private static IEnumerable<string> Failures(Server server)
     {
-        if (server.Info.GetValueOrDefault("aof_last_write_status") is "err")
+        if (server.Info.Find("aof_last_write_status") is "err")
         {
             yield return "the last write to the append-only file failed";
         }
-        if (server.Info.GetValueOrDefault("aof_last_bgrewrite_status") is "err")
+        if (server.Info.Find("aof_last_bgrewrite_status") is "err")
         {
             yield return "the last rewrite of the append-only file failed";
         }
-        if (server.Info.GetValueOrDefault("rdb_last_bgsave_status") is "err")
+        if (server.Info.Find("rdb_last_bgsave_status") is "err")
         {
             yield return "the last snapshot failed";
         }

@@ -19,11 +19,12 @@ internal static class ReplicationRules
         new("no-replica", Severity.Error,
             "The shop confirms an order only when a replica has it. Without a replica, no other server takes over if the primary is lost.",
             "start another server with replicaof HOST PORT",
-            d => d.Cluster is null && !d.Replicas.Any() ? d.Primaries.Select(s => new Fault(s.Address, "it has no replica")) : []),
+            d => d.Primaries.Where(s => d.Cluster is null && (s.IsManaged ? s.Measure("connected_slaves") == 0 : !d.Replicas.Any()))
+                .Select(s => new Fault(s.Address, "it has no replica"))),
         new("replica-behind", Severity.Error,
             "The replica lacks recent writes. They are lost if it is promoted, and writes that need its acknowledgement wait.",
             "check the replica's log and its network connection to the primary. A full synchronization takes time",
-            d => d.Replicas.Where(s => s.Info.GetValueOrDefault("master_link_status") != "up")
+            d => d.Replicas.Where(s => s.Info.Find("master_link_status") != "up")
                 .Select(s => new Fault(s.Address, "it is disconnected from its primary, or its first synchronization is still running"))
                 .Concat(d.Replicas.Where(s => s.Measure("master_last_io_seconds_ago") > (MostSilence * 4)).Select(s => new Fault(s.Address,
                     string.Create(CultureInfo.InvariantCulture, $"it received nothing for {s.Measure("master_last_io_seconds_ago")} s"))))),

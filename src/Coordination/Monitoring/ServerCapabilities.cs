@@ -1,0 +1,43 @@
+using AspireRedis.Coordination.Failover;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Monitoring;
+
+/// <summary>The commands that a server offers. Managed services leave some out; see docs/managed-redis.md. Immutable.</summary>
+/// <param name="HasRole">Whether the server has <c>ROLE</c>, which lists the replicas.</param>
+/// <param name="HasWait">Whether the server has <c>WAIT</c>, which durable writes need.</param>
+/// <param name="HasStreams">Whether the server has streams.</param>
+internal sealed record ServerCapabilities(bool HasRole, bool HasWait, bool HasStreams)
+{
+    /// <summary>The reason why a server without <c>WAIT</c> supports only <see cref="Durability.Memory"/>.</summary>
+    public const string NoWait = "the server does not offer the command WAIT. Use the level Memory.";
+
+    /// <summary>Gets the capabilities of a server that the user operates.</summary>
+    public static ServerCapabilities All { get; } = new(true, true, true);
+
+    /// <summary>Tries each command in a way that changes nothing.</summary>
+    /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
+    public static async Task<ServerCapabilities> ReadAsync(RedisPrimary primary)
+    {
+        var has = await Task.WhenAll(HasAsync("ROLE"), HasAsync("WAIT", 0, 1), HasAsync("XADD")).ConfigureAwait(false);
+        return new(has[0], has[1], has[2]);
+
+        async Task<bool> HasAsync(string command, params object[] arguments)
+        {
+            try
+            {
+                await primary.RunAsync(database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster), repeatable: true)
+                    .AsReadAsync().ConfigureAwait(false);
+                return true;
+            }
+            catch (Exception e) when (e is RedisServerException or RedisCommandException)
+            {
+                // Each vendor has its own text for a missing command, so look for the errors of an existing one. If only a permission is
+                // missing, a write must report this instead of silently becoming less durable.
+                return e is RedisServerException { Kind: RedisErrorKind.NoPermission }
+                    || e.Message.Contains("number of arguments", StringComparison.Ordinal)
+                    || e.Message.Contains("replica", StringComparison.Ordinal);
+            }
+        }
+    }
+}
