@@ -68,7 +68,9 @@ internal sealed class TransactionsSuite : ISuite
         }
     }
 
-    /// <summary>Runs 16 callers on one record. Prints the number of all calls, of the measured calls, and the most runs of one.</summary>
+    /// <summary>
+    /// Runs 16 callers on one record. Prints the total calls, the measured calls, and the most runs that any call needed.
+    /// </summary>
     public async Task WorkAsync(string[] arguments)
     {
         await using var client = new TransactionClient(arguments[0]);

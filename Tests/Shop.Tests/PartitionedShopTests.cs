@@ -203,9 +203,9 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
     }
 
     [Theory]
-    [InlineData(ShopSystem.OrdersApi, "1", "this process uses 1 partitions 'orders'.")]
-    [InlineData(ShopSystem.InventoryApi, "8", "this process uses 8 partitions 'orders'.")]
-    [InlineData(ShopSystem.NotificationsWorker, "1", "this process uses 1 partitions 'orders'.")]
+    [InlineData(ShopSystem.OrdersApi, "1", "this process uses 1 partitions")]
+    [InlineData(ShopSystem.InventoryApi, "8", "this process uses 8 partitions")]
+    [InlineData(ShopSystem.NotificationsWorker, "1", "this process uses 1 partitions")]
     [InlineData(ShopSystem.OrdersApi, "0", "Orders:Partitions is '0'; it must be a number from 1 to 128.")]
     public async Task A_service_with_another_number_does_not_start(string service, string number, string reason)
     {

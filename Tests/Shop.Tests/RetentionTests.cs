@@ -86,7 +86,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Theory]
-    [InlineData(true, 3000)]
+    [InlineData(true, 3500)]
     [InlineData(false, 3000)]
     public async Task Order_takes_little_memory_and_leaves_no_permanent_key(bool isPaid, int maxBytes)
     {

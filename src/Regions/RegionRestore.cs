@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Tls;
@@ -16,7 +17,7 @@ namespace AspireRedis.Regions;
 /// Services cannot write during the restore. This class deletes the write permit and sets <see cref="RegionPermit.HandOverKey"/>, which
 /// prevents the agent from granting a new one. If this process dies, that key expires.
 /// </remarks>
-internal sealed class RegionRestore(RegionServers region, RegionServers other, ILogger logger)
+internal sealed partial class RegionRestore(RegionServers region, RegionServers other, ILogger logger)
 {
     private const int Page = 500;
     private const int MostWithoutData = 1000;
@@ -77,8 +78,8 @@ internal sealed class RegionRestore(RegionServers region, RegionServers other, I
 
     /// <summary>
     /// Throws an exception if a server in either region has data, because the restore could overwrite it. Ignores keys that idle services
-    /// create: consumer groups on empty streams, keys that expire within a minute, and fencing tokens. Overwriting a fencing token does no
-    /// harm, because new tokens are always higher.
+    /// create: consumer groups on empty streams, keys that expire within a minute, fencing tokens, and <see cref="Bookkeeping"/>.
+    /// Overwriting a fencing token does no harm, because new tokens are always higher.
     /// </summary>
     private async Task RequireEmptyAsync(CancellationToken cancellationToken)
     {
@@ -111,7 +112,8 @@ internal sealed class RegionRestore(RegionServers region, RegionServers other, I
             var scan = (object?[])(await server.ExecuteAsync(cancellationToken, "SCAN", cursor, "COUNT", MostWithoutData)
                 .ConfigureAwait(false))!;
             cursor = (string)scan[0]!;
-            foreach (var key in ((object?[])scan[1]!).Cast<string>().Where(k => !IsOfRegions(k) && !LeaseKeys.IsFence(k)))
+            foreach (var key in ((object?[])scan[1]!).Cast<string>()
+                .Where(k => !IsOfRegions(k) && !LeaseKeys.IsFence(k) && !Bookkeeping().IsMatch(k)))
             {
                 var (type, left) = await server.PipelineAsync(cancellationToken, ["TYPE", key], ["PTTL", key]).ConfigureAwait(false)
                     is [string kind, long milliseconds] ? (kind, milliseconds) : ("none", 0);
@@ -131,6 +133,10 @@ internal sealed class RegionRestore(RegionServers region, RegionServers other, I
         while (cursor != "0");
         return null;
     }
+
+    /// <summary>Matches the keys for the receipts of commits, the last runs of jobs, partition counts, and a group's handlers.</summary>
+    [GeneratedRegex(@"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^job:.+:last$|:partitions$|\}:handler:[^:]+:[^:]+$")]
+    private static partial Regex Bookkeeping();
 
     private static bool IsOfRegions(string key)
         => key == RegionPermit.Key || key.StartsWith(RegionPermit.Key + ":", StringComparison.Ordinal);

@@ -18,7 +18,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     private const string Tag = @"\{[^{}]+\}";
     private const string Id = "[0-9a-f]{32}";
     private const string Stream = $"(events:(order-(placed|paid|ended)|payments|reservation-overdue)|email_stream):{Tag}";
-    private const string Lock = $"(inventory_lock|idempotency-lock|lock:[a-z-]+|job:delete-old-orders):{Tag}[^{{}}]*?";
+    private const string Lock = $"(inventory_lock|idempotency-lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
 
     // The first kind that matches applies.
     private static readonly KeyKind[] s_kinds =
@@ -31,7 +31,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
-        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:by-[a-z]+|[a-z_:-]+:partitions|job:[^:]+:last:{Tag}"),
+        new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:by-[a-z]+|[a-z_:-]+:partitions|job:.+"),
         new("instances of a consumer group", false, $"{Stream}:(instances|handler):.+"),
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),

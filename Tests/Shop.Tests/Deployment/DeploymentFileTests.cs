@@ -18,7 +18,12 @@ public sealed partial class DeploymentFileTests
         // user NAME on #HASH RULES
         var rules = lines.Where(l => l.StartsWith("user ", StringComparison.Ordinal)).Select(l => l.Split(' ', 5))
             .Select(words => $"{words[1]} {words[4]}");
-        var file = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "redis", users));
+        var path = Path.Combine(ComposeShop.Source, "redis", users);
+        if (Environment.GetEnvironmentVariable("UPDATE_SNAPSHOTS") == "1")
+        {
+            await File.WriteAllLinesAsync(path, ["default ~* &* +@all", .. rules]);
+        }
+        var file = await File.ReadAllLinesAsync(path);
         Assert.Equal(["default ~* &* +@all", .. rules], file);
 
         var script = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "redis", "node"));

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Subject">The first record of the transaction, its locks, or its name.</param>
 /// <param name="Position">The number of this step among all steps with its subject, starting at 1.</param>
 /// <param name="FirstSlot">The lowest slot in which an earlier attempt can have stored this step.</param>
-/// <param name="Label">The build of the application, followed by a hash of the place in the code.</param>
+/// <param name="Label">The application's build id, followed by a hash of the code location.</param>
 internal sealed record Step(string Subject, int Position, int FirstSlot, byte[] Label)
 {
     public const int BuildLength = 6;

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Monitoring;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 

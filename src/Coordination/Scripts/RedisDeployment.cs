@@ -85,9 +85,9 @@ public sealed class RedisDeployment : IAsyncDisposable
             await (_checked is { } single ? address.WatchAsync(single, _stopping.Token) : Task.CompletedTask).ConfigureAwait(false);
         });
 
-        IConnectionMultiplexer Shared() => _checked ?? (address is null && connecting.IsCompletedSuccessfully ? connecting.Result
+        IConnectionMultiplexer Shared() => _refusal is null && _cluster is null && connecting.IsCompletedSuccessfully ? connecting.Result
             : throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None,
-                _refusal?.Message ?? "This process has not been able to connect to Redis yet.", connecting.Exception?.InnerException));
+                _refusal?.Message ?? "This process has not been able to connect to Redis yet.", connecting.Exception?.InnerException);
     }
 
     private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)

@@ -4,7 +4,6 @@ using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Monitoring;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

@@ -32,7 +32,7 @@ public interface IDeadLetters
         string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default);
 
     /// <summary>Requeues the dead letters that match a filter.</summary>
-    /// <remarks>If a requeued event fails again, neither this call nor one that continues it requeues the event a second time.</remarks>
+    /// <remarks>If a requeued event fails again, this call does not requeue it again, nor do calls with the returned cursor.</remarks>
     /// <inheritdoc cref="ListAsync"/>
     Task<DeadLetterBatch> RequeueAllAsync(
         string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = MaxPage,

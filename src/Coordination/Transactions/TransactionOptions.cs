@@ -34,8 +34,8 @@ public sealed class TransactionOptions
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the name by which an event handler or an idempotent request recognizes this transaction when it is repeated. The
-    /// default is null, which identifies it by its function, by its locks or its first record, and by the order of the calls.
+    /// Gets or sets the name by which an event handler or an idempotent request recognizes this transaction when it is repeated. If null,
+    /// the default, three things identify it: its function, its locks or first record, and the call order.
     /// </summary>
     /// <remarks>Set it if one function makes different changes to the same record in different repetitions.</remarks>
     public string? Step { get; set; }

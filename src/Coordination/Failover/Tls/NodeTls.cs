@@ -77,7 +77,7 @@ internal static class NodeTls
         {
             return;
         }
-        var link = new NodeLink(seed, reachedAt: null, options, RedisPrimary.RetryTimeout);
+        var link = new NodeLink(seed, reachedAt: null, options, TimeSpan.FromMilliseconds(options.AsyncTimeout));
         await using var linkScope = link.ConfigureAwait(false);
         if (await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false) is [string nodes]
             && ClusterView.Parse(nodes, seed).Nodes.First(node => node.IsSelf).Address is { } announced

@@ -12,7 +12,7 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
 {
     private const string Work = "acknowledge";
 
-    // To verify an entry, a script needs two arguments. Some services accept at most 3,999.
+    // Each entry takes two script arguments, and some managed Redis services allow only 3,999.
     private const int MaxBatch = 1000;
 
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(100);

@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Monitoring;
+namespace AspireRedis.Coordination;
 
 /// <summary>The commands that a server offers. Managed services leave some out; see docs/managed-redis.md. Immutable.</summary>
 /// <param name="HasRole">Whether the server has <c>ROLE</c>, which lists the replicas.</param>
@@ -32,8 +32,8 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, bool HasSt
             }
             catch (Exception e) when (e is RedisServerException or RedisCommandException)
             {
-                // Each vendor has its own text for a missing command, so look for the errors of an existing one. If only a permission is
-                // missing, a write must report this instead of silently becoming less durable.
+                // Each vendor has its own text for a missing command, so look for the errors of an existing one. A forbidden command counts
+                // as available, so that writes report the missing permission instead of silently becoming less durable.
                 return e is RedisServerException { Kind: RedisErrorKind.NoPermission }
                     || e.Message.Contains("number of arguments", StringComparison.Ordinal)
                     || e.Message.Contains("replica", StringComparison.Ordinal);
