@@ -82,6 +82,36 @@ public abstract class HandlerCases(IRedisFixture redis)
     }
 
     [Fact]
+    public async Task Retry_of_a_loop_deletes_the_records_that_are_left()
+    {
+        var hasEnded = false;
+        await using var host = await StartAsync(new Script(async (handler, _, context) =>
+        {
+            var id = context.DeliveryCount == 1 ? "a" : "b";
+            await handler.Store.WriteAsync(tx => tx.Delete<Account>(id));
+            hasEnded = context.DeliveryCount == 2 ? true : throw new FormatException();
+        }));
+        await host.Store.TransactAsync(tx => tx.CreditAsync("b", 1));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await UntilHandledAsync(host, () => hasEnded);
+        Assert.Null(await host.Store.GetAsync<Account>("b"));
+    }
+
+    [Fact]
+    public async Task Mistakes_that_compile_lose_no_change()
+    {
+        await using var host = await StartAsync(new Script((_, _, _) => Task.CompletedTask));
+
+        await host.Store.WriteAsync(async tx => await tx.CreditAsync("a", 1));
+
+        Assert.Equal(1, await host.Store.BalanceAsync("a"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.TransactAsync(_ => host.Store.GetAsync<Account>("a")));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => host.Events.ScheduleAsync(new Credited("a"), Timeout.InfiniteTimeSpan));
+    }
+
+    [Fact]
     public async Task One_function_commits_once_for_each_step_name()
     {
         var hasEnded = false;

@@ -6,14 +6,17 @@ namespace AspireRedis.Coordination;
 /// repetition can take another path: the first attempt may have recorded an error, and the second records the success.
 /// </remarks>
 /// <param name="Subject">The first record of the transaction, its locks, or its name.</param>
-/// <param name="Position">The number of this step among all steps with its subject, starting at 1.</param>
 /// <param name="FirstSlot">The lowest slot in which an earlier attempt can have stored this step.</param>
-/// <param name="Label">The application's build id, followed by a hash of the code location.</param>
-internal sealed record Step(string Subject, int Position, int FirstSlot, byte[] Label)
+/// <param name="Label">
+/// The application's build id, a hash of the code location, and the number of this step among all steps with its subject.
+/// </param>
+internal sealed record Step(string Subject, int FirstSlot, byte[] Label)
 {
     public const int BuildLength = 6;
+    public const int PositionLength = 6;
 
     /// <summary>Returns true if a slot contains this step. Places in another build cannot be compared, so there the order counts.</summary>
-    public bool IsIn(int slot, ReadOnlySpan<byte> stored)
-        => stored.StartsWith(Label.AsSpan(0, BuildLength)) ? stored.StartsWith(Label) : slot == Position;
+    public bool IsIn(ReadOnlySpan<byte> stored) => stored.StartsWith(Label.AsSpan(0, BuildLength))
+        ? stored.StartsWith(Label.AsSpan()[..^PositionLength])
+        : stored[..Label.Length].EndsWith(Label.AsSpan()[^PositionLength..]);
 }

@@ -49,7 +49,8 @@ internal abstract class StepScope(string family, TimeSpan retentionPeriod) : IDi
             _counts ??= [];
             var position = _counts[(subject, null)] = _counts.GetValueOrDefault((subject, null)) + 1;
             var ordinal = _counts[(subject, site)] = _counts.GetValueOrDefault((subject, site)) + 1;
-            return new Step(subject, position, ordinal, Encoding.ASCII.GetBytes($"{build:N}"[..Step.BuildLength] + Hash($"{ordinal} {site}", 6)));
+            var label = $"{build:N}"[..Step.BuildLength] + Hash($"{ordinal} {site}", 6) + $"{position:x8}"[^Step.PositionLength..];
+            return new Step(subject, ordinal, Encoding.ASCII.GetBytes(label));
         }
     }
 

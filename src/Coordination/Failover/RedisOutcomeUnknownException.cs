@@ -11,7 +11,8 @@ public sealed class RedisOutcomeUnknownException : RedisException
     /// <summary>Initializes a new instance of the <see cref="RedisOutcomeUnknownException"/> class.</summary>
     /// <param name="innerException">The error that occurred while the client was waiting for the reply, or retrying.</param>
     public RedisOutcomeUnknownException(Exception innerException)
-        : base($"The reply was lost, so the outcome is unknown: {innerException?.Message}", innerException)
+        : base("The reply was lost, so the outcome is unknown: "
+            + (innerException is RedisUnavailableException ? "no primary accepted a retry in time." : innerException?.Message), innerException)
     {
     }
 }

@@ -63,6 +63,14 @@ public interface IRedisStore
     Task WriteAsync(
         Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
 
+    /// <summary>
+    /// Does the same as <c>TransactAsync</c>. Without this overload, an async lambda would compile to a method that nobody awaits.
+    /// </summary>
+    /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
+    Task WriteAsync(
+        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => TransactAsync(transaction, options, cancellationToken);
+
     /// <summary>Returns the current value of a record; null if it does not exist.</summary>
     /// <remarks>
     /// This method waits for no lock and no replica, so a failover can still lose the value. Base decisions on a transaction instead.
@@ -70,6 +78,7 @@ public interface IRedisStore
     /// <param name="id">The id of the record.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentException">The id is empty or too long.</exception>
+    /// <exception cref="InvalidOperationException">The caller is the function of a transaction.</exception>
     /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)

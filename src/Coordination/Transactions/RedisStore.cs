@@ -62,7 +62,13 @@ internal sealed class RedisStore(
             return Task.FromResult<object?>(null);
         }, options, cancellationToken);
 
-    public async Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+    public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class
+        => !TransactionCall.IsInsideFunction ? ReadAsync<T>(id, cancellationToken)
+            : throw new InvalidOperationException("A transaction would not notice a change of this record. Read it with the transaction's "
+                + "own GetAsync, or before the transaction.");
+
+    private async Task<T?> ReadAsync<T>(string id, CancellationToken cancellationToken)
         where T : class
     {
         var type = records.Of<T>();
@@ -136,7 +142,7 @@ internal sealed class RedisStore(
     private async Task<T?> GetListedAsync<T>(string index, string id, CancellationToken cancellationToken)
         where T : class
     {
-        var value = await GetAsync<T>(id, cancellationToken).ConfigureAwait(false);
+        var value = await ReadAsync<T>(id, cancellationToken).ConfigureAwait(false);
         if (value is not null || TransactionCall.IsInsideFunction)
         {
             return value;

@@ -94,6 +94,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     {
         var now = store.Clock.GetUtcNow();
         ArgumentOutOfRangeException.ThrowIfGreaterThan(delay, DateTimeOffset.MaxValue - now);
+        ArgumentOutOfRangeException.ThrowIfEqual(delay, Timeout.InfiniteTimeSpan);
         delay = delay < TimeSpan.Zero ? TimeSpan.Zero : delay;
         Schedule(message, now + delay, delay, key, headers);
     }
@@ -107,7 +108,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
         var type = store.Events.Of(typeof(T));
-        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Name, type.Stream.Layout);
+        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), $"{type.Name}:{key}", type.Stream.Layout);
     }
 
     public void Send<T>(T message)
@@ -287,15 +288,15 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     private void ChangeIndex<T>(string index, string id, double? score)
     {
         var type = store.Records.Of<T>();
-        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Name, type.Layout);
+        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.KeyOf(id), type.Layout);
     }
 
     private void WriteRecord(RecordType type, string key, byte[]? value, TimeSpan? timeToLive)
     {
         lock (_lock)
         {
-            // The subject is the type, because the id of a new record may be random.
-            Enter(key, subject: type.Name);
+            // The id of a new record may be random, so only its type identifies the step.
+            Enter(key, subject: value is null ? key : type.Name);
             Write(key, value, timeToLive);
             Records.Add(key);
             Layouts.Add(type.Layout);

@@ -331,7 +331,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         var (stepKey, slot) = (transaction.StepKey, _step?.FirstSlot ?? 0);
         while (stepKey is not null && await transaction.ReadAsync(stepKey).ConfigureAwait(false) is { } saved)
         {
-            if (_step!.IsIn(slot, saved.Span))
+            if (_step!.IsIn(saved.Span))
             {
                 transaction.DiscardChanges();
                 run.Error = null;
