@@ -49,9 +49,14 @@ public static class ProblemDetailsDefaults
             SuppressDiagnosticsCallback = context => context.HttpContext.Response.StatusCode != StatusCodes.Status500InternalServerError,
         });
         app.UseStatusCodePages();
-        // Without this, ASP.NET Core would return status 500 for a request with an unknown charset.
+        // Without these two steps, ASP.NET Core would return status 500 for a request with a quoted or unknown charset.
+        app.Use((context, next) =>
+        {
+            context.Request.ContentType = context.Request.ContentType?.Replace("\"", "", StringComparison.Ordinal);
+            return next(context);
+        });
         app.Use((context, next) => context.Request.GetTypedHeaders().ContentType?.Charset is { HasValue: true } charset
-            && !charset.Value!.Trim('"').Equals("utf-8", StringComparison.OrdinalIgnoreCase)
+            && !charset.Equals("utf-8", StringComparison.OrdinalIgnoreCase)
             ? TypedResults.Problem(statusCode: StatusCodes.Status415UnsupportedMediaType).ExecuteAsync(context) : next(context));
         // Without this, ASP.NET Core would join repeated parameters: 'userId=88&userId=99' would be the customer '88,99'.
         app.Use((context, next) => context.Request.Query.FirstOrDefault(parameter => parameter.Value.Count > 1).Key is { } repeated

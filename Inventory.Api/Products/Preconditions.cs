@@ -17,10 +17,10 @@ internal static class Preconditions
     /// <summary>Returns whether a request may proceed. A change with a header that cannot be parsed may not.</summary>
     public static bool Hold(HttpRequest request, Product? product)
     {
-        var headers = request.GetTypedHeaders();
-        return (request.Headers.IfMatch.Count == 0 || Matches(headers.IfMatch, isStrong: true))
-            && (headers.IfNoneMatch.Count > 0 ? !Matches(headers.IfNoneMatch, isStrong: false)
-                : request.Headers.IfNoneMatch.Count == 0 || HttpMethods.IsGet(request.Method));
+        var (ifMatch, ifNoneMatch) = (request.Headers.IfMatch, request.Headers.IfNoneMatch);
+        return (ifMatch.Count == 0 || (EntityTagHeaderValue.TryParseStrictList(ifMatch, out var wanted) && Matches(wanted, isStrong: true)))
+            && (EntityTagHeaderValue.TryParseStrictList(ifNoneMatch, out var unwanted) ? !Matches(unwanted, isStrong: false)
+                : ifNoneMatch.Count == 0 || HttpMethods.IsGet(request.Method));
 
         bool Matches(IList<EntityTagHeaderValue> tags, bool isStrong)
             => product is not null && tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(TagOf(product), isStrong));

@@ -32,7 +32,7 @@ internal static class ReservationEndpoints
             { Refusal: Refusal.OutOfStock, Line.Sku: var sku }
                 => Refuse(ProblemTypes.OutOfStock, "Out of stock", $"Not enough of '{sku}' is in stock for this order."),
             { Refusal: Refusal.TooManyUnpaidItems, Line.Sku: var sku } => Refuse(ProblemTypes.TooManyUnpaidItems, "Too many unpaid items",
-                $"You may not reserve so many items of '{sku}' at once. Order fewer, or wait until your other orders are paid."),
+                $"You may not reserve so many items of '{sku}' at once. Order fewer. The items of your unpaid orders count too."),
             { Refusal: Refusal.PriceChanged } offer => Refuse(ProblemTypes.PriceChanged, "Price changed",
                 string.Create(CultureInfo.InvariantCulture, $"The price of '{offer.Line.Sku}' is now {offer.UnitPrice:0.00}."),
                 new() { ["prices"] = offers.Where(o => o.Refusal == Refusal.PriceChanged).ToDictionary(o => o.Line.Sku, o => o.UnitPrice) }),

@@ -198,6 +198,18 @@ public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixtu
     public Task A_bad_reservation_is_refused_with_a_reason(string orderId, string body, int status, string reason)
         => AssertRefusedAsync(_shop.Inventory, HttpMethod.Put, $"/reservations/{orderId}", body, status, reason);
 
+    [Fact]
+    public async Task Quoted_charset_is_accepted()
+    {
+        using var content = new StringContent("""{"name":"Chair","price":1}""");
+        content.Headers.ContentType!.CharSet = "\"utf-8\"";
+        content.Headers.ContentType.MediaType = "application/json";
+
+        using var response = await _shop.Inventory.PutAsync($"/products/{ShopSystem.NewSku()}", content);
+
+        Assert.Equal(HttpStatusCode.Created, response.StatusCode);
+    }
+
     [Theory]
     [InlineData("POST", "orders", "text/plain")]
     [InlineData("POST", "orders", null)]

@@ -32,6 +32,7 @@ public sealed class ConditionalRequestTests(ShopFixture fixture) : IClassFixture
     [InlineData("If-Match", "\"other\", TAG", HttpStatusCode.OK)]
     [InlineData("If-Match", "W/TAG", HttpStatusCode.PreconditionFailed)]
     [InlineData("If-Match", "no quotes", HttpStatusCode.PreconditionFailed)]
+    [InlineData("If-Match", "junk*", HttpStatusCode.PreconditionFailed)]
     [InlineData("If-None-Match", "\"other\"", HttpStatusCode.OK)]
     [InlineData("If-None-Match", "W/TAG", HttpStatusCode.PreconditionFailed)]
     [InlineData("If-None-Match", "no quotes", HttpStatusCode.PreconditionFailed)]
