@@ -15,7 +15,7 @@ builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSour
 
 builder.AddRedisCoordination().AddShopContracts(ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]))
     // If the mail server is unavailable, the group retries for more than an hour. It accepts only a few connections from each client.
-    .AddHandler<EmailRequested, MailHandler>("mailers", group => (group.MaxDeliveries, group.MaxConcurrency) = (30, writesFiles ? 32 : 8));
+    .AddHandler<EmailRequested, MailHandler>("mailers", group => group.MaxConcurrency = writesFiles ? 32 : 8);
 
 var app = builder.Build();
 app.UseServiceDefaults();

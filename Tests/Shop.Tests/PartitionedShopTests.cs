@@ -73,7 +73,8 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
         await _shop.Database.StreamAddAsync($"{_shop.StreamOf(ShopSystem.Mails, orderId)}:dead",
         [
             new("dead_group", "mailers"), new("dead_entry_id", "1-1"), new("dead_reason", "failed in 30 deliveries"),
-            new("dead_deliveries", 30), new("dead_at_ms", 1_700_000_000_000), .. await _shop.NewMailRequestAsync(orderId, "Late"),
+            new("dead_deliveries", 30), new("dead_at_ms", 1_700_000_000_000), new("dead_trace_id", ""), new("dead_stack_trace", ""),
+            .. await _shop.NewMailRequestAsync(orderId, "Late"),
         ]);
         var (worker, letters) = (_shop.WorkerInstance.Http, $"/dead-letters/{ShopSystem.Mails}");
         Assert.Equal(1, (await worker.GetFromJsonAsync<JsonElement>("/dead-letters"))[0].GetProperty("deadLetters").GetInt64());

@@ -36,7 +36,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),
-        new("unfinished work", true, $"{Stream}:scheduled?|unpaid-items:.+"),
+        new("unfinished work", true, $"{Stream}:(scheduled?|confirmed)|unpaid-items:.+"),
         new("switchover", true, "redis:switchover"),
     ];
 

@@ -53,7 +53,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
     }
 
     [Fact]
-    public async Task Event_without_a_replica_is_retried()
+    public async Task Event_without_a_replica_is_retried_without_counting()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
@@ -62,14 +62,14 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         {
             Group = "g",
             Durability = Durability.Replica,
-            MaxDeliveries = 10_000,
+            MaxDeliveries = 1,
             RetryDelay = TimeSpan.FromMilliseconds(50),
         };
         await using var group = new RunningGroup<Numbered>(client, topic, options, writer: writer);
         Replica.Freeze();
         using var measured = new StreamMeasurements(topic.Name);
         await client.PublishAsync(topic, new Numbered(1));
-        await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "failed") > 0, "a delivery fails");
+        await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "interrupted") > 1, "two deliveries are interrupted");
         Assert.Empty(group.Received);
 
         Replica.Thaw();
@@ -89,7 +89,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
             TimeProvider.System, NullLogger.Instance)
         { Handlers = new SemaphoreSlim(1) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
-        var batch = new InFlightEntries(TimeProvider.System).Add(
+        var batch = new InFlightEntries(TimeProvider.System, 10).Add(
             [.. Enumerable.Range(1, 3).Select(n => new StreamEntryReply($"1-{n}", [new("event_id", $"event-{n}")], 1))], readFrom);
         await client.Database.StreamAddAsync(topic.Key, "event_id", "event-1", "1-1");
         if (hasLast)
@@ -116,12 +116,12 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         await client.PublishAsync(topic, new Numbered(1), "event-1");
         var lost = await client.Database.StreamRangeAsync(topic.Key);
-        var inFlight = new InFlightEntries(TimeProvider.System);
+        var inFlight = new InFlightEntries(TimeProvider.System, 10);
         var entry = Assert.Single(inFlight.Add(StreamEntryReply.From(lost), readFrom));
         await client.Database.KeyDeleteAsync(topic.Key);
         var processor = new EventProcessor(
             group, [new(topic.Type.Name, topic.Type.Decode, null, HandleAsync: null!)], null, new EventConfirmer(group, writer, null!));
-        Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, CancellationToken.None));
+        Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, default, default));
 
         await client.Database.StreamAddAsync(topic.Key, lost[0].Values, lost[0].Id);
         await client.Database.StreamCreateConsumerGroupAsync(topic.Key, "g", StreamPosition.Beginning);
@@ -147,7 +147,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", lease) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         await client.AppendNumbersAsync(topic.Name, 0, 2);
-        var batch = new InFlightEntries(clock).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
+        var batch = new InFlightEntries(clock, 10).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
         var confirmer = new EventConfirmer(group, writer, null!);
         Assert.True(await confirmer.ConfirmAsync(batch[0], Durability.Replica, CancellationToken.None));
 

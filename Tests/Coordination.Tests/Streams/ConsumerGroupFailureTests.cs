@@ -44,6 +44,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         Assert.Equal(original.Id, dead["dead_entry_id"]);
         Assert.Equal("failed in 3 deliveries, the last time with InvalidOperationException: always", dead["dead_reason"]);
         Assert.Equal("3", dead["dead_deliveries"]);
+        Assert.Contains(nameof(ConsumerGroupFailureTests), dead["dead_stack_trace"], StringComparison.Ordinal);
         Assert.True(long.Parse(dead["dead_at_ms"], CultureInfo.InvariantCulture) > 1_700_000_000_000);
         Assert.Equal(original.Fields(), dead.Where(f => !f.Key.StartsWith("dead_", StringComparison.Ordinal)).ToDictionary());
         Assert.Equal(0, await client.Database.PendingAsync("{poison}", "g"));
@@ -72,10 +73,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         var dead = (await client.Database.StreamRangeAsync("{lethal}:dead")).Single().Fields();
         Assert.Equal(("not handled in 4 deliveries", "4"), (dead["dead_reason"], dead["dead_deliveries"]));
 
-        static async Task StuckAsync(Delivered<Numbered> message, CancellationToken cancellationToken)
-        {
-            await Task.Delay(Timeout.Infinite, cancellationToken);
-        }
+        // As in a crash, the delivery never has a result.
+        static Task StuckAsync(Delivered<Numbered> message, CancellationToken cancellationToken) => new TaskCompletionSource().Task;
     }
 
     [Fact]

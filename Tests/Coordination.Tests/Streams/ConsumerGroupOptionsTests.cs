@@ -17,6 +17,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         // Each handler has a worker, so this number would need gigabytes of memory.
         { "MaxConcurrency", o => o.MaxConcurrency = int.MaxValue },
         { "MaxDeliveries", o => o.MaxDeliveries = 0 },
+        { "HandlerTimeout", o => o.HandlerTimeout = TimeSpan.Zero },
         // XREADGROUP treats BLOCK 0 as infinite.
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.Zero },
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.MaxValue },
@@ -27,7 +28,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         { "MaxRetryDelay", o => o.MaxRetryDelay = o.RetryDelay - TimeSpan.FromMilliseconds(1) },
         { "ForgetConsumersAfter", o => o.ForgetConsumersAfter = o.MinIdle - TimeSpan.FromMilliseconds(1) },
         { "DeduplicationPeriod", o => o.DeduplicationPeriod = TimeSpan.Zero },
-        { "MaxWaitingInOrder", o => o.MaxWaitingInOrder = 0 },
+        { "MaxPending", o => o.MaxPending = 0 },
         { "DrainTimeout", o => o.DrainTimeout = TimeSpan.FromTicks(-1) },
         { "DrainTimeout", o => o.DrainTimeout = TimeSpan.MaxValue },
         { "ForgetConsumersAfter", o => o.ForgetConsumersAfter = TimeSpan.MaxValue },

@@ -100,7 +100,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis)
         await client.PublishAsync(Numbered.Topic("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var group = new RunningGroup<Numbered>(client, Ordered("{full}"),
-            Options(o => (o.BatchSize, o.MaxWaitingInOrder) = (10, 25)), async (_, _) =>
+            Options(o => (o.BatchSize, o.MaxPending) = (10, 25)), async (_, _) =>
         {
             await gate.Task;
         });

@@ -52,8 +52,8 @@ public sealed record LeaseOptions
 
     /// <summary>
     /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next
-    /// waiter gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. The default is 1
-    /// s, and the allowed range is 10 ms to 1 minute.
+    /// waiter gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. If the network
+    /// stalls for longer right after a hand-off, the new holder loses the lease. The default is 1 s, and the range is 10 ms to 1 minute.
     /// </summary>
     public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 

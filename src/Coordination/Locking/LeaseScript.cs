@@ -11,6 +11,8 @@ namespace AspireRedis.Coordination;
 internal sealed class LeaseScript
 {
     private static readonly RedisScript s_exclusive = RedisScript.Load<LeaseScript>("lease", repeatable: true);
+    // ZREM changes nothing here. After it, Redis accepts the other writes even if its memory is full.
+    private static readonly RedisScript s_evenIfFull = s_exclusive.Wrap("redis.call('ZREM', KEYS[2], '')", "");
     private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits", repeatable: true);
     private static readonly TimeSpan s_regionRetryInterval = TimeSpan.FromMilliseconds(20);
 
@@ -28,9 +30,11 @@ internal sealed class LeaseScript
     }
 
     /// <summary>Initializes a new instance for leases with a single holder.</summary>
-    public LeaseScript(RedisDeployment deployment)
-        : this(deployment, s_exclusive)
-        => _group = new ScriptGroup(s_exclusive);
+    /// <param name="deployment">The deployment that stores the leases.</param>
+    /// <param name="evenIfFull">true for leases that a full Redis must grant, because their holders free memory.</param>
+    public LeaseScript(RedisDeployment deployment, bool evenIfFull = false)
+        : this(deployment, evenIfFull ? s_evenIfFull : s_exclusive)
+        => _group = new ScriptGroup(Script);
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>

@@ -31,11 +31,12 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     {
     }
 
-    internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
+    internal RedisLeaseProvider(
+        RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger, bool evenIfFull = false)
     {
         ArgumentNullException.ThrowIfNull(deployment);
         _queue = new LeaseQueue(
-            deployment, new LeaseScript(deployment), clock ?? TimeProvider.System,
+            deployment, new LeaseScript(deployment, evenIfFull), clock ?? TimeProvider.System,
             new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance),
             shared ?? (_ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()))));
     }

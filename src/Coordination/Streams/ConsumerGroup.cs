@@ -26,7 +26,7 @@ internal sealed class ConsumerGroup(
 
     public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
 
-    public GroupFailures Failures { get; } = new(options.Group, logger);
+    public GroupFailures Failures { get; } = new(options.Group, clock, logger);
 
     /// <summary>
     /// Prepares the group before the host starts, so that it misses no event that the host publishes. If Redis is unavailable,
@@ -95,7 +95,7 @@ internal sealed class ConsumerGroup(
 
     private Task ConsumeAsync(CancellationToken stopping)
     {
-        var handlers = new SemaphoreSlim(options.MaxConcurrency);
+        var (handlers, lastTry) = (new SemaphoreSlim(options.MaxConcurrency), new SemaphoreSlim(1));
         return stream.Parts.Count == 1 ? ConsumeAsync(0, null, stopping)
             : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, Failures, clock, logger).RunAsync(stopping);
 
@@ -105,6 +105,7 @@ internal sealed class ConsumerGroup(
             {
                 Fence = fence,
                 Handlers = handlers,
+                LastTry = lastTry,
                 Connections = _connections,
                 Failures = Failures,
                 IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),

@@ -72,10 +72,17 @@ public class ConsumerGroupOptions
     public TimeSpan DeduplicationPeriod { get; set; } = TimeSpan.FromDays(7);
 
     /// <summary>
-    /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. If some deliveries ended without an
-    /// exception, for example because the process crashed, the entry gets one last try. Default 10.
+    /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. An outage of Redis or its replicas, a
+    /// shutdown and a <see cref="RetryLaterException"/> do not count. Crashes are counted separately: after 10, or this number if it is
+    /// lower, the entry gets one last try. Default 40, which lasts for more than an hour with the default delays.
     /// </summary>
-    public int MaxDeliveries { get; set; } = 10;
+    public int MaxDeliveries { get; set; } = 40;
+
+    /// <summary>
+    /// Gets or sets the time after which a handler's token is cancelled, which makes the delivery fail. The group still waits until the
+    /// handler has ended. The default is null, for no limit.
+    /// </summary>
+    public TimeSpan? HandlerTimeout { get; set; }
 
     /// <summary>
     /// Gets or sets the delay before the first retry of a failed entry. The delay doubles with each further retry, and is randomly
@@ -102,10 +109,10 @@ public class ConsumerGroupOptions
     public bool DeleteHandled { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum number of entries that wait in memory for an earlier entry with the same ordering key. At this limit, or
-    /// when waiting entries take 2 MB, the instance stops reading. Each partition has its own limit. Default 1000.
+    /// Gets or sets the number of unfinished entries at which an instance stops reading. These include entries that wait for a retry, or
+    /// for an earlier entry with the same ordering key. Each partition has its own limit. Default 25,000.
     /// </summary>
-    public int MaxWaitingInOrder { get; set; } = 1000;
+    public int MaxPending { get; set; } = 25_000;
 
     internal void Validate()
     {
@@ -120,7 +127,8 @@ public class ConsumerGroupOptions
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
         OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));
-        OptionRange.Check(MaxWaitingInOrder, 1, int.MaxValue);
+        OptionRange.Check(MaxPending, 1, int.MaxValue);
+        OptionRange.CheckTime(HandlerTimeout ?? TimeSpan.FromHours(1), TimeSpan.FromMilliseconds(1), option: nameof(HandlerTimeout));
         OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));
         OptionRange.CheckTime(BlockTimeout, TimeSpan.FromMilliseconds(10), OptionRange.MaxReplyTime);
         // With partitions, this is also the TTL of their leases.

@@ -11,4 +11,11 @@ namespace AspireRedis.Coordination;
 /// <param name="Fields">The fields of the original entry.</param>
 public sealed record DeadLetter(
     string Id, string Stream, string Group, string EntryId, string Reason, long Deliveries, DateTimeOffset At,
-    IReadOnlyDictionary<string, string> Fields);
+    IReadOnlyDictionary<string, string> Fields)
+{
+    /// <summary>Gets the id of the trace that contains the last delivery; null if the event was not traced.</summary>
+    public string? TraceId { get; init; }
+
+    /// <summary>Gets the last exception with its stack trace, up to 16,000 characters; null if it is unknown, as after a crash.</summary>
+    public string? StackTrace { get; init; }
+}

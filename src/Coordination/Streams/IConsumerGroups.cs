@@ -33,13 +33,26 @@ public interface IConsumerGroups
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns the number of events that are scheduled for a stream, including overdue ones.</summary>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns the scheduled events of a stream that are due first, ordered by their time.</summary>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="count">The maximum number of events, from 1 to 10,000.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
+    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(string stream, int count = 100, CancellationToken cancellationToken = default);
 }
 
 /// <summary>The state of a consumer group. Numbers of events are totals of all partitions, and the other values are maximums.</summary>
 /// <param name="Stream">The name of the stream.</param>
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">
-/// The number of events that have not been delivered yet; null if Redis does not know it, for example after entries were deleted.
+/// The number of events that have not been delivered yet, including overdue scheduled events; null if Redis does not know it, for example
+/// after entries were deleted.
 /// </param>
 /// <param name="Pending">The number of events that were delivered but not acknowledged yet.</param>
 /// <param name="OldestPendingAge">

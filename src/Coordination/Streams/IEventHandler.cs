@@ -10,7 +10,10 @@ namespace AspireRedis.Coordination;
 /// effect only once. Everything outside Redis happens at least once, so pass <see cref="EventContext.EventId"/> to other systems as an
 /// idempotency key.
 /// </para>
-/// <para>If an event can never be handled, throw a <see cref="PermanentFailureException"/>.</para>
+/// <para>
+/// If an event can never be handled, throw a <see cref="PermanentFailureException"/>. If it cannot be handled yet, throw a
+/// <see cref="RetryLaterException"/>.
+/// </para>
 /// </remarks>
 [SuppressMessage("Naming", "CA1711", Justification = "The usual term for this role. The rule reserves it for delegates.")]
 public interface IEventHandler<in T>
@@ -20,7 +23,7 @@ public interface IEventHandler<in T>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
     /// <param name="cancellationToken">
-    /// A token that is cancelled when the drain timeout of a stopping host expires, or when another instance takes over the partition.
+    /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the partition.
     /// </param>
     Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken);
 }
@@ -49,7 +52,7 @@ public sealed record EventContext(string EventId)
     /// <summary>Gets the time when the event was published or, for a scheduled event, was due.</summary>
     public DateTimeOffset OccurredAt { get; init; }
 
-    /// <summary>Gets the number of deliveries so far, including this one.</summary>
+    /// <summary>Gets the number of deliveries so far, including this one. Postponed and interrupted ones do not count.</summary>
     public long DeliveryCount { get; init; } = 1;
 
     /// <summary>Gets the headers that the publisher has set.</summary>

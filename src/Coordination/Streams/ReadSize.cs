@@ -11,8 +11,14 @@ internal sealed class ReadSize
     /// <summary>The maximum size of a read, in bytes. A read exceeds this size only if entries are larger than expected.</summary>
     public const long MaxBytes = 4 * 1024 * 1024;
 
+    /// <summary>The size from which publishers report an entry, because a default batch of such entries is too large.</summary>
+    public const long LargeEntry = MaxBytes / 100;
+
     // Assume large entries until the first ones have arrived.
     private long _bytesPerEntry = 1024 * 1024;
+
+    /// <summary>Gets or sets the largest size that publishers have reported. Such entries can follow small ones at any time.</summary>
+    public long LargestEntry { get; set; }
 
     /// <summary>Returns the size of the names and values of an entry.</summary>
     public static long Measure(NameValueEntry[] fields) => fields.Sum(f => f.Name.Length() + f.Value.Length());
@@ -20,7 +26,7 @@ internal sealed class ReadSize
     /// <summary>Returns the number of entries to read, from 1 to <paramref name="max"/>.</summary>
     /// <param name="max">The maximum number of entries.</param>
     /// <param name="room">The total size that the entries should not exceed, in bytes.</param>
-    public int CountToRead(int max, long room = MaxBytes) => (int)Math.Clamp(room / _bytesPerEntry, 1, max);
+    public int CountToRead(int max, long room = MaxBytes) => (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
 
     /// <summary>Updates the expected size with the entries of a read.</summary>
     public void Learn(StreamEntry[] entries) => Learn(entries.Sum(e => Measure(e.Values)), entries.Length);

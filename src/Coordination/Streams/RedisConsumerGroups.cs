@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
@@ -35,12 +36,31 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
                 part.Key, database => database.StreamDeleteConsumerGroupAsync(part.Key, group), repeatable: false, cancellationToken)),
             cancellationToken).ConfigureAwait(false)).Contains(true);
 
+    public async Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
+        => (await InEachScheduleAsync(stream, (database, key) => database.SortedSetLengthAsync(key, flags: CommandFlags.DemandMaster),
+            cancellationToken).ConfigureAwait(false)).Sum();
+
+    public async Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
+        string stream, int count = 100, CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, 10_000);
+        var timers = await InEachScheduleAsync(
+            stream, (database, key) => database.SortedSetRangeByRankWithScoresAsync(key, 0, count - 1, flags: CommandFlags.DemandMaster),
+            cancellationToken).ConfigureAwait(false);
+        return [.. timers.SelectMany(ofPart => ofPart).OrderBy(timer => timer.Score).Take(count).Select(timer =>
+        {
+            var name = timer.Element.ToString().Split(':', 2);
+            return new ScheduledEvent(name[0], name[^1], DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score));
+        })];
+    }
+
     /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
     public static async Task<ConsumerGroupStatus?> DescribeAsync(
         RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
     {
         var reply = (long[])(await deployment.EvaluateAsync(
-            s_describe, [part.Key, StreamKeys.DeadLettersOf(part.Key)], [group], cancellationToken).ConfigureAwait(false))!;
+            s_describe, [part.Key, StreamKeys.DeadLettersOf(part.Key), StreamKeys.ScheduleOf(part.Key)[0]], [group], cancellationToken)
+                .ConfigureAwait(false))!;
         return reply is [var lag, var pending, var oldest, var consumers, var deadLetters, var silence]
             ? new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), consumers, deadLetters, Age(silence))
             : null;
@@ -79,6 +99,13 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
             return substitute;
         }
     }
+
+    private async Task<T[]> InEachScheduleAsync<T>(
+        string stream, Func<IDatabase, RedisKey, Task<T>> readAsync, CancellationToken cancellationToken)
+        => await Task.WhenAll((await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false))
+            .Select(part => StreamKeys.ScheduleOf(part.Key)[0])
+            .Select(key => deployment.RunAsync(key, database => readAsync(database, key), repeatable: true, cancellationToken)))
+            .ConfigureAwait(false);
 
     private async Task<T[]> InEachPartAsync<T>(
         string stream, string group, Func<StreamPart, Task<T>> callAsync, CancellationToken cancellationToken)

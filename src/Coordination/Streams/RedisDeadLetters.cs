@@ -58,14 +58,18 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// <summary>Returns null for an entry that the library did not write.</summary>
     public static DeadLetter? Read(StreamPart part, StreamEntry entry)
     {
-        // The five fields that dead-letter.lua adds come first; the original fields may have the same names.
+        // The seven fields that dead-letter.lua adds come first; the original fields may have the same names.
         var values = entry.Values;
-        return values.Length < 5 || values[0].Name != "dead_group" || !values[3].Value.TryParse(out long deliveries)
+        return values.Length < 7 || values[0].Name != "dead_group" || !values[3].Value.TryParse(out long deliveries)
             || !values[4].Value.TryParse(out long at) || at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
             ? null
             : new DeadLetter(IdOf(part, entry.Id!), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
                 DateTimeOffset.FromUnixTimeMilliseconds(at),
-                StreamFields.UnpackAny(values[5..]).GroupBy(f => (string)f.Name!).ToDictionary(f => f.Key, f => (string)f.First().Value!));
+                StreamFields.UnpackAny(values[7..]).GroupBy(f => (string)f.Name!).ToDictionary(f => f.Key, f => (string)f.First().Value!))
+            {
+                TraceId = values[5].Value.IsNullOrEmpty ? null : values[5].Value.ToString(),
+                StackTrace = values[6].Value.IsNullOrEmpty ? null : values[6].Value.ToString(),
+            };
     }
 
     private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);

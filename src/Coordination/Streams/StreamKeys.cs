@@ -14,6 +14,9 @@ internal static class StreamKeys
     /// <summary>The key that a consumer writes, so that it can wait for the replicas.</summary>
     public static string ConfirmationOf(string stream) => $"{stream}:confirmed";
 
+    /// <summary>The sorted set whose member <c>bytes</c> has the size of the largest recent entry, if there was a large one.</summary>
+    public static string LargestOf(string stream) => $"{stream}:largest";
+
     /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
     public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
 

@@ -1,5 +1,5 @@
--- KEYS: stream, dead letters. ARGV: group. Returns an empty array if the group does not exist; otherwise an array of
---   the lag, or -1 if it is unknown;
+-- KEYS: stream, dead letters, due times of the schedule. ARGV: group. Returns an empty array if the group does not exist; otherwise
+--   the lag, which includes overdue scheduled events, or -1 if it is unknown;
 --   the number of pending entries;
 --   the age of the oldest pending entry in ms, or -1;
 --   the number of consumers;
@@ -21,6 +21,7 @@ for _, group in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
     -- replica counts fewer reads than its primary (seen with Redis 7.0.15). If fewer than 100 entries are waiting, count them instead.
     local waiting = #redis.call('XRANGE', KEYS[1], '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
     if waiting < 100 then lag = waiting end
+    if lag >= 0 then lag = lag + redis.call('ZCOUNT', KEYS[3], '-inf', server_ms()) end
     local silence = -1
     if lag ~= 0 then
       for _, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], ARGV[1])) do

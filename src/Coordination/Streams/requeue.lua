@@ -3,9 +3,9 @@
 --@include pack-fields
 local letter = redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1]
 if not letter or letter[2][1] ~= 'dead_group' then return false end
--- The first five fields were added by dead-letter.lua.
+-- The first seven fields were added by dead-letter.lua.
 local fields = {}
-for i = 11, #letter[2], 2 do
+for i = 15, #letter[2], 2 do
   if letter[2][i] ~= 'only_for_group' then
     fields[#fields + 1] = letter[2][i]
     fields[#fields + 1] = letter[2][i + 1]

@@ -30,6 +30,9 @@ internal sealed class Commit(IStorage storage, Durability? durability)
     /// <summary>Gets the leases that must still be held.</summary>
     public HashSet<ILease> Leases { get; } = [];
 
+    /// <summary>Gets or sets a value indicating whether an event handler has made one of the transactions.</summary>
+    public bool IsOfHandler { get; set; }
+
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 
     /// <summary>Gets the written records whose locks must be free, because this commit does not hold them.</summary>

@@ -78,6 +78,16 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
+    /// <summary>Makes consumers read fewer entries at a time for a week, because Redis cannot limit a read by its size.</summary>
+    private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
+    {
+        if (fields.Sum(field => field.Length()) is > ReadSize.LargeEntry and var bytes)
+        {
+            call.Add("ZADD", StreamKeys.LargestOf(stream), "GT", bytes, "bytes");
+            call.Add("PEXPIRE", StreamKeys.LargestOf(stream), Milliseconds(TimeSpan.FromDays(7)));
+        }
+    }
+
     private async Task<CommitOutcome> SendAsync(Commit commit, CommitCall call, Durability durability)
     {
         // The checks come first, so that their numbers in the reply are positions in these lists.
@@ -93,6 +103,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         foreach (var key in checkedKeys.Skip(commit.Reads.Count))
         {
             call.Add("free", RecordType.LockOf(key));
+        }
+        if (commit is { IsOfHandler: true, HasChanges: true })
+        {
+            // A full Redis accepts the other writes after a DEL. Without them, no event could be finished, and so no memory freed.
+            call.Add("DEL", $"commit:{commit.Partition}:none");
         }
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
@@ -141,6 +156,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 break;
             case Change.Append append:
                 call.Add("XADD", append.Key, ["*", .. append.Fields]);
+                ReportSize(call, append.Key, append.Fields);
                 break;
             case Change.Schedule timer:
                 var schedule = StreamKeys.ScheduleOf(timer.Key);
@@ -148,6 +164,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null,
                     deployment.ChannelPrefix + StreamKeys.ChannelOf(timer.Key));
                 call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
+                ReportSize(call, timer.Key, timer.Fields);
                 break;
             case Change.Unschedule timer:
                 call.Add("ZREM", StreamKeys.ScheduleOf(timer.Key)[0]!, timer.Timer);

@@ -160,6 +160,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         if (_isCommitting)
         {
             commit.Add(run.Transaction);
+            commit.IsOfHandler |= Steps is Delivery;
         }
         return _isCommitting;
     }

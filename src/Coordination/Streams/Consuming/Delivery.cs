@@ -20,8 +20,8 @@ internal sealed class Delivery(string streamName, object value, EventContext con
     /// <summary>Gets the fence of the event's partition; null if several instances read the stream.</summary>
     public PartitionFence? Fence { get; init; }
 
-    /// <summary>Gets a value indicating whether the replicas have the event, so that its entry id cannot be reused.</summary>
-    public bool IsDurable { get; init; }
+    /// <summary>Gets or sets a value indicating whether the replicas have the event, so that its entry id cannot be reused.</summary>
+    public bool IsDurable { get; set; }
 
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
     public bool IsGivingUp { get; init; }

@@ -1,37 +1,11 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
-
-/// <summary>Specifies how a delivery ended and what happens to the entry.</summary>
-internal enum EntryOutcome
-{
-    /// <summary>The handler succeeded. The consumer group must acknowledge the entry.</summary>
-    Handled,
-
-    /// <summary>The handler succeeded, and its transaction has acknowledged the entry.</summary>
-    Acknowledged,
-
-    /// <summary>
-    /// The entry is not meant for this group, or a failover has lost the event. No handler was called.
-    /// </summary>
-    Skipped,
-
-    /// <summary>The delivery failed. The entry will be retried.</summary>
-    Failed,
-
-    /// <summary>The handler was cancelled. The entry stays pending for another instance.</summary>
-    Cancelled,
-
-    /// <summary>The entry was moved to the dead letters, which also acknowledges it.</summary>
-    DeadLettered,
-
-    /// <summary>The entry has a newer schema version. It stays pending for an upgraded instance.</summary>
-    Postponed,
-}
 
 /// <summary>Decodes entries, calls their handlers, and moves entries that cannot be handled to the dead letters.</summary>
 /// <param name="group">The consumer.</param>
@@ -40,6 +14,9 @@ internal enum EntryOutcome
 /// <param name="confirmer">The object that waits until an event is durable.</param>
 internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, HandledTypes? handledTypes, EventConfirmer confirmer)
 {
+    private const string Work = "finish events";
+    private const int MaxStackTrace = 16_000;
+
     private static readonly RedisScript s_deadLetter = RedisScript.Load<EventProcessor>("dead-letter", repeatable: true);
     private static readonly RedisScript s_release = RedisScript.Load<EventProcessor>("release-unstarted");
     private static readonly RedisScript s_setCount = RedisScript.Load<EventProcessor>("set-delivery-count", repeatable: true);
@@ -54,17 +31,32 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private readonly RedisValue[] _eventNames = Array.ConvertAll(routes, route => StreamFields.Raw(route.EventName));
     private readonly Lock _lock = new();
 
+    // After this many deliveries without a result, an entry is suspected of crashing the process.
+    private readonly int _maxOpen = Math.Min(group.Options.MaxDeliveries, 10);
+
     // The times when this instance first and last received an entry with a newer schema version. After a pause longer than
     // NewerVersionsWait, the first time is reset.
     private (DateTimeOffset First, DateTimeOffset Last) _newerVersions;
 
     /// <summary>Handles one delivery of an entry. All handler calls go through this method.</summary>
-    public async ValueTask<EntryOutcome> ProcessAsync(InFlightEntry entry, CancellationToken cancellationToken)
+    /// <param name="entry">The entry.</param>
+    /// <param name="stopping">A token that ends the wait before a handler.</param>
+    /// <param name="drained">A token that cancels the handler.</param>
+    public async ValueTask<EntryOutcome> ProcessAsync(InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
     {
         var started = group.Clock.GetTimestamp();
         using var activity = CoordinationDiagnostics.ActivitySource.HasListeners() ? StartActivity(entry) : null;
 
-        var outcome = await HandleAsync(entry, activity, cancellationToken).ConfigureAwait(false);
+        var outcome = await HandleAsync(entry, activity, stopping, drained).ConfigureAwait(false);
+        if (outcome is EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred)
+        {
+            entry.Count = entry.Count.End(hasFailed: outcome == EntryOutcome.Failed);
+            entry.IsCountUnsaved = !await TrySetCountAsync(entry, entry.Count).ConfigureAwait(false);
+        }
+        else if (outcome != EntryOutcome.Skipped)
+        {
+            group.Clear(Work);
+        }
 
         var duration = group.Clock.GetElapsedTime(started);
         var tags = group.Tags;
@@ -93,10 +85,13 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         }
     }
 
+    private static ActivityContext ProducerOf(InFlightEntry entry)
+        => ActivityContext.TryParse(StreamFields.Find(entry.Fields, StreamFields.RawTraceParent),
+            StreamFields.Find(entry.Fields, StreamFields.RawTraceState), isRemote: true, out var producer) ? producer : default;
+
     private Activity? StartActivity(InFlightEntry entry)
     {
-        ActivityContext.TryParse(StreamFields.Find(entry.Fields, StreamFields.RawTraceParent),
-            StreamFields.Find(entry.Fields, StreamFields.RawTraceState), isRemote: true, out var producer);
+        var producer = ProducerOf(entry);
         // The producer's span is the parent, so that all events of an order are in a single trace. The OpenTelemetry conventions also
         // require a link.
         var activity = CoordinationDiagnostics.ActivitySource.StartActivity(ActivityKind.Consumer, producer, group.Tags,
@@ -116,7 +111,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         EntryOutcome.Skipped => "skipped",
         EntryOutcome.Cancelled => "cancelled",
         EntryOutcome.DeadLettered => "dead_lettered",
-        EntryOutcome.Postponed => "postponed",
+        EntryOutcome.Postponed or EntryOutcome.Deferred => "postponed",
+        EntryOutcome.Interrupted => "interrupted",
         _ => "failed",
     };
 
@@ -126,9 +122,17 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         => StreamFields.Find(entry.Fields, StreamFields.RawEventType) is { IsNull: false } name
             ? routes.ElementAtOrDefault(Array.IndexOf(_eventNames, name)) : routes[0];
 
-    private async ValueTask<EntryOutcome> HandleAsync(InFlightEntry entry, Activity? activity, CancellationToken cancellationToken)
+    /// <summary>Returns true if Redis or its replicas have caused an exception, which would have happened with any event.</summary>
+    private static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
+        || failure is NotDurableException or RegionNotActiveException
+            or RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured }
+        || (failure is RedisException or RedisTimeoutException && RedisFailure.Of(failure) != RedisFailureKind.Final));
+
+    private async ValueTask<EntryOutcome> HandleAsync(
+        InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
     {
         Delivery? delivery = null;
+        var isPreparing = false;
         try
         {
             if (StreamFields.Find(entry.Fields, StreamFields.RawOnlyFor) is { IsNull: false } onlyFor && onlyFor != group.Options.Group)
@@ -138,30 +142,25 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             if (RouteOf(entry) is not { } route)
             {
                 var name = (string)StreamFields.Find(entry.Fields, StreamFields.RawEventType)!;
-                return handledTypes is not null && !await handledTypes.ContainsAsync(name, cancellationToken).ConfigureAwait(false)
+                return handledTypes is not null && !await handledTypes.ContainsAsync(name, drained).ConfigureAwait(false)
                     ? EntryOutcome.Skipped
                     : throw new StreamDecodeException($"unknown event type '{name}'") { IsNewerVersion = handledTypes is not null };
             }
-            if (entry.Count.IsAfterLastTry)
+            if (entry.Count.IsGivenUp || entry.Count.IsAfterLastTry)
             {
-                return await GiveUpAsync(entry, entry.GiveUpReason ?? $"not handled in {entry.Count.Deliveries} deliveries",
-                    cancellationToken).ConfigureAwait(false);
+                var (reason, cause) = entry.GivenUp ?? ($"not handled in {entry.Count.Deliveries} deliveries", null);
+                return await GiveUpAsync(entry, reason, cause, drained).ConfigureAwait(false);
             }
-
-            var durability = await confirmer.DurabilityAsync(cancellationToken).ConfigureAwait(false);
-            delivery = DeliveryOf(entry, route, isDurable: durability != Durability.Memory);
+            delivery = DeliveryOf(entry, route);
             if (entry.KeyFailure is { } failure)
             {
                 throw new InvalidOperationException($"The ordering key could not be determined: {failure.Message}", failure);
             }
-            // If all these deliveries had failed, the entry would already be a dead letter. So some of them had no result, because the
-            // process crashed or the partition moved to another instance. Another entry may have caused this, so this one gets a last try.
-            if (entry.Count.Deliveries > group.Options.MaxDeliveries
-                && !await TrySetCountAsync(entry, entry.Count.BeginLastTry()).ConfigureAwait(false))
-            {
-                return EntryOutcome.Failed;
-            }
-            if (delivery.IsDurable && !await confirmer.ConfirmAsync(entry, durability, cancellationToken).ConfigureAwait(false))
+
+            isPreparing = true;
+            var durability = await confirmer.DurabilityAsync(drained).ConfigureAwait(false);
+            delivery.IsDurable = durability != Durability.Memory;
+            if (delivery.IsDurable && !await confirmer.ConfirmAsync(entry, durability, drained).ConfigureAwait(false))
             {
                 // This makes the acknowledger check the entry again and report the loss.
                 (entry.VerifiedBy, entry.WasLost) = (null, true);
@@ -172,8 +171,19 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                 StreamMetrics.DeliveryDuration.Record(
                     Math.Max(0, (group.Clock.GetUtcNow() - delivery.Context.OccurredAt).TotalSeconds), group.Tags);
             }
-            await route.HandleAsync(delivery, cancellationToken).ConfigureAwait(false);
+            if (entry.Count.Open > _maxOpen)
+            {
+                await group.LastTry.WaitAsync(stopping).ConfigureAwait(false);
+                isPreparing = false;
+                return await TryOnceMoreAsync(entry, route, delivery, drained).ConfigureAwait(false);
+            }
+            isPreparing = false;
+            await CallAsync(route.HandleAsync, delivery, drained).ConfigureAwait(false);
             return delivery.IsAcknowledged ? EntryOutcome.Acknowledged : EntryOutcome.Handled;
+        }
+        catch (Exception e) when (isPreparing)
+        {
+            return stopping.IsCancellationRequested || e is LeaseLostException ? EntryOutcome.Cancelled : Interrupt(e);
         }
         catch (StreamDecodeException e) when (e.IsNewerVersion && MayBeKnownSoon(entry, e))
         {
@@ -182,43 +192,93 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         catch (Exception e)
         {
             entry.MayBeAcknowledged |= delivery is { MayBeAcknowledged: true };
-            if (OutcomeOfInterruption(entry, e, cancellationToken) is { } outcome)
+            if (OutcomeIfBlameless(entry, e, drained) is { } outcome)
             {
                 return outcome;
             }
             activity.Fail(e);
             if (e is PermanentFailureException)
             {
-                return await GiveUpAsync(entry, e.Message, cancellationToken).ConfigureAwait(false);
+                return await GiveUpAsync(entry, e.Message, e, drained).ConfigureAwait(false);
             }
-            var deliveries = entry.Count.Deliveries;
+            var failures = entry.Count.Failures + 1;
             group.Logger.LogWarning(e, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
-                group.Options.Group, entry.Id, group.Stream, deliveries);
-            return deliveries < group.Options.MaxDeliveries ? EntryOutcome.Failed
-                : await GiveUpAsync(entry, $"failed in {deliveries} deliveries, the last time with {e.GetType().Name}: {e.Message}",
-                    cancellationToken).ConfigureAwait(false);
+                group.Options.Group, entry.Id, group.Stream, entry.Count.Deliveries);
+            return failures < group.Options.MaxDeliveries ? EntryOutcome.Failed
+                : await GiveUpAsync(entry, $"failed in {failures} deliveries, the last time with {e.GetType().Name}: {e.Message}", e, drained)
+                    .ConfigureAwait(false);
         }
     }
 
-    /// <summary>Returns the outcome of a failure that the event did not cause; null for any other failure.</summary>
-    private EntryOutcome? OutcomeOfInterruption(InFlightEntry entry, Exception failure, CancellationToken cancellationToken)
+    /// <summary>Gives an entry its last try after many crashes, and then releases <see cref="GroupContext.LastTry"/>.</summary>
+    /// <remarks>
+    /// Another entry may have caused the crashes. Only one entry at a time is therefore marked in Redis, and blamed for a crash.
+    /// </remarks>
+    private async Task<EntryOutcome> TryOnceMoreAsync(InFlightEntry entry, EventRoute route, Delivery delivery, CancellationToken drained)
     {
-        if (group.Fence is { IsLost: true } || (failure is OperationCanceledException && cancellationToken.IsCancellationRequested))
+        try
+        {
+            if (!await TrySetCountAsync(entry, entry.Count.BeginLastTry()).ConfigureAwait(false))
+            {
+                return EntryOutcome.Interrupted;
+            }
+            await CallAsync(route.HandleAsync, delivery, drained).ConfigureAwait(false);
+            return delivery.IsAcknowledged ? EntryOutcome.Acknowledged : EntryOutcome.Handled;
+        }
+        finally
+        {
+            // The next entry may crash the process before this one is acknowledged.
+            await TrySetCountAsync(entry, entry.Count).ConfigureAwait(false);
+            group.LastTry.Release();
+        }
+    }
+
+    private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
+    {
+        return group.Options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : handlerAsync(delivery, drained);
+
+        // This method waits even for a handler that ignores the token. A retry beside it could break the order of events.
+        async Task CallWithinAsync(TimeSpan limit)
+        {
+            using var timeout = new CancellationTokenSource(limit, group.Clock);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
+            using var reporting = timeout.Token.Register(() => group.Report(Work, Overdue(null), LogLevel.Warning));
+            try
+            {
+                await handlerAsync(delivery, either.Token).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
+            {
+                throw Overdue(e);
+            }
+
+            TimeoutException Overdue(Exception? cause) => new($"The handler has exceeded the HandlerTimeout of {limit}.", cause);
+        }
+    }
+
+    /// <summary>Returns the outcome of an exception that does not count against the event; null for any other exception.</summary>
+    private EntryOutcome? OutcomeIfBlameless(InFlightEntry entry, Exception failure, CancellationToken drained)
+    {
+        if (group.Fence is { IsLost: true } || drained.IsCancellationRequested)
         {
             return EntryOutcome.Cancelled;
         }
-        if (RegionNotActiveException.IsCauseOf(failure))
+        if (failure is RetryLaterException later)
         {
-            // The entry stays pending until this region is active again, or the active region handles it.
-            group.Logger.LogDebug("Entry {EntryId} of {Stream} is left to the active region: {Reason}", entry.Id, group.Stream,
-                failure.Message);
-            return EntryOutcome.Failed;
+            entry.RequestedDelay = later.Delay;
+            return EntryOutcome.Deferred;
         }
-        return null;
+        return IsOutage(failure) ? Interrupt(failure) : null;
+    }
+
+    private EntryOutcome Interrupt(Exception failure)
+    {
+        group.Report(Work, failure, LogLevel.Warning);
+        return EntryOutcome.Interrupted;
     }
 
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event.</exception>
-    private Delivery DeliveryOf(InFlightEntry entry, EventRoute route, bool isDurable = false)
+    private Delivery DeliveryOf(InFlightEntry entry, EventRoute route)
     {
         var context = new EventContext((string)entry.EventIdIn(group.Stream)!)
         {
@@ -233,27 +293,27 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         {
             Deployment = group.Deployment,
             Fence = group.Fence,
-            IsDurable = isDurable,
             IsGivingUp = entry.Count.IsGivenUp,
         };
     }
 
     /// <summary>Calls the <see cref="IGiveUpHandler{T}"/> if there is one, and then moves the entry to the dead letters.</summary>
-    private async ValueTask<EntryOutcome> GiveUpAsync(InFlightEntry entry, string reason, CancellationToken cancellationToken)
+    private async ValueTask<EntryOutcome> GiveUpAsync(InFlightEntry entry, string reason, Exception? cause, CancellationToken drained)
     {
         if (RouteOf(entry) is { GiveUpAsync: { } giveUpAsync } route
             // Without this limit, a give-up handler that crashes its process would run for ever.
-            && (!entry.Count.IsGivenUp || entry.Count.Attempt <= group.Options.MaxDeliveries))
+            && (!entry.Count.IsGivenUp || entry.Count.Open <= _maxOpen))
         {
             // Record this first. Otherwise, a later delivery could succeed after the event has been compensated for.
             if (!entry.Count.IsGivenUp && !await TrySetCountAsync(entry, entry.Count.GiveUp()).ConfigureAwait(false))
             {
-                return EntryOutcome.Failed;
+                return EntryOutcome.Interrupted;
             }
-            (entry.Count, entry.GiveUpReason) = (entry.Count.IsGivenUp ? entry.Count : entry.Count.GiveUp(), reason);
+            (entry.Count, entry.GivenUp) = (entry.Count.IsGivenUp ? entry.Count : entry.Count.GiveUp(), (reason, cause));
             try
             {
-                await giveUpAsync(DeliveryOf(entry, route), reason, cancellationToken).ConfigureAwait(false);
+                await CallAsync((delivery, token) => giveUpAsync(delivery, reason, token), DeliveryOf(entry, route), drained)
+                    .ConfigureAwait(false);
             }
             catch (StreamDecodeException)
             {
@@ -261,20 +321,20 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             }
             catch (Exception e)
             {
-                if (OutcomeOfInterruption(entry, e, cancellationToken) is { } outcome)
+                if (OutcomeIfBlameless(entry, e, drained) is { } outcome)
                 {
                     return outcome;
                 }
                 group.Logger.LogWarning(e, "The give-up handler of group {Group} failed for entry {EntryId} of {Stream}.",
                     group.Options.Group, entry.Id, group.Stream);
-                if (e is not PermanentFailureException && entry.Count.Attempt < group.Options.MaxDeliveries)
+                if (e is not PermanentFailureException && entry.Count.Failures + 1 < group.Options.MaxDeliveries)
                 {
                     return EntryOutcome.Failed;
                 }
                 reason += $"; the give-up handler failed too, with {e.GetType().Name}: {e.Message}";
             }
         }
-        return await DeadLetterAsync(entry, reason, entry.Count.Deliveries).ConfigureAwait(false);
+        return await DeadLetterAsync(entry, reason, cause).ConfigureAwait(false);
     }
 
     /// <summary>Stores a delivery count in Redis, so that the next instance knows it if this process crashes.</summary>
@@ -283,8 +343,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     {
         try
         {
-            return (bool)await group.EvaluateAsync(s_setCount, [group.Stream], [group.Options.Group, group.Consumer, entry.Id, count.Value])
-                .ConfigureAwait(false);
+            return (bool)await group.EvaluateAsync(s_setCount, [group.Stream],
+                [group.Options.Group, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), count.Value]).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -294,15 +354,18 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         }
     }
 
-    private async ValueTask<EntryOutcome> DeadLetterAsync(InFlightEntry entry, string reason, long deliveries)
+    private async ValueTask<EntryOutcome> DeadLetterAsync(InFlightEntry entry, string reason, Exception? cause)
     {
-        var deadLetters = StreamKeys.DeadLettersOf(group.Stream);
+        var (deadLetters, stackTrace) = (StreamKeys.DeadLettersOf(group.Stream), cause?.ToString() ?? "");
+        var traceId = (Activity.Current?.Context ?? ProducerOf(entry)).TraceId;
         try
         {
             // Any other result means that there was nothing to move. The entry was acknowledged or trimmed, or a new primary has given its
             // id to another event.
             if ((long)await group.EvaluateAsync(s_deadLetter, [group.Stream, deadLetters],
-                [group.Options.Group, entry.Id, entry.EventIdIn(group.Stream), reason, deliveries]).ConfigureAwait(false) == 1)
+                [group.Options.Group, entry.Id, entry.EventIdIn(group.Stream), reason, entry.Count.Deliveries,
+                    traceId == default ? "" : traceId.ToString(), stackTrace[..Math.Min(stackTrace.Length, MaxStackTrace)]])
+                        .ConfigureAwait(false) == 1)
             {
                 StreamMetrics.DeadLettered.Add(1, group.Tags);
                 group.Logger.LogError("Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}.",
@@ -312,9 +375,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         }
         catch (Exception e)
         {
-            // The entry is still pending and will be delivered again.
-            group.Logger.LogWarning(e, "Entry {EntryId} of {Stream} could not be moved to the dead letters yet.", entry.Id, group.Stream);
-            return EntryOutcome.Failed;
+            return Interrupt(e);
         }
     }
 
@@ -355,8 +416,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         }
         catch (Exception e)
         {
-            group.Logger.LogDebug(e, "Entry {EntryId} of {Stream} could not be released.", entry.Id, group.Stream);
-            return EntryOutcome.Failed;
+            return Interrupt(e);
         }
     }
 }

@@ -20,12 +20,15 @@ internal sealed record GroupContext(
     /// <summary>Gets the limit for concurrent handlers, which all partitions of an instance share.</summary>
     public required SemaphoreSlim Handlers { get; init; }
 
+    /// <summary>Gets the lock for the last try of an entry that may crash the process. All partitions of an instance share it.</summary>
+    public SemaphoreSlim LastTry { get; init; } = new(1);
+
     /// <summary>Gets whether events with the same key are handled in order.</summary>
     public bool IsOrdered { get; init; }
 
     public GroupConnections Connections { get; init; } = new($"{Part.Stream}-{Options.Group}-commands");
 
-    public GroupFailures Failures { get; init; } = new(Options.Group, Logger);
+    public GroupFailures Failures { get; init; } = new(Options.Group, Clock, Logger);
 
     /// <summary>
     /// Gets the additional time before other instances can claim an entry whose retry is due. During this time, only the instance that

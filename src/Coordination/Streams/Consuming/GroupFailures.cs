@@ -7,13 +7,16 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>The work that an instance of a group keeps trying without success. Safe for concurrent use.</summary>
 /// <remarks>Each failure is logged and counted here, and degrades the health check until the work succeeds.</remarks>
-internal sealed class GroupFailures(string group, ILogger logger)
+internal sealed class GroupFailures(string group, TimeProvider clock, ILogger logger)
 {
-    private readonly ConcurrentDictionary<(StreamPart Part, string Work), Exception> _current = new();
+    // Work that is not repeated within this time has ended elsewhere, for example because another instance has taken over the entry.
+    private static readonly TimeSpan s_maxAge = TimeSpan.FromMinutes(1);
+
+    private readonly ConcurrentDictionary<(StreamPart Part, string Work), (Exception Failure, long At)> _current = new();
 
     /// <summary>Gets a sentence for each kind of work that is failing.</summary>
-    public IEnumerable<string> Descriptions => _current.DistinctBy(failure => failure.Key.Work)
-        .Select(failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Message}");
+    public IEnumerable<string> Descriptions => _current.Where(failure => IsRecent(failure.Value.At)).DistinctBy(failure => failure.Key.Work)
+        .Select(failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Failure.Message}");
 
     /// <summary>Returns true if Redis has rejected the command itself, so that a new connection would not help.</summary>
     public static bool IsRefusal(Exception exception)
@@ -31,8 +34,9 @@ internal sealed class GroupFailures(string group, ILogger logger)
             // The region monitor reports this.
             return;
         }
-        var isRepeated = _current.TryGetValue((part, work), out var previous) && previous.GetType() == failure.GetType();
-        _current[(part, work)] = failure;
+        var isRepeated = _current.TryGetValue((part, work), out var previous) && IsRecent(previous.At)
+            && previous.Failure.GetType() == failure.GetType();
+        _current[(part, work)] = (failure, clock.GetTimestamp());
         var tags = StreamMetrics.Tags(part, group);
         tags.Add("redis.stream.work", work);
         StreamMetrics.Failures.Add(1, tags);
@@ -52,4 +56,6 @@ internal sealed class GroupFailures(string group, ILogger logger)
 
     /// <summary>Forgets the failures of a partition that this instance no longer consumes.</summary>
     public void Clear(StreamPart part) => _current.Keys.Where(key => key.Part == part).ToList().ForEach(key => Clear(part, key.Work));
+
+    private bool IsRecent(long timestamp) => clock.GetElapsedTime(timestamp) < s_maxAge;
 }

@@ -44,7 +44,7 @@ internal sealed class PartitionedConsumer(
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        var leases = new RedisLeaseProvider(deployment, clock);
+        var leases = new RedisLeaseProvider(deployment, null, clock, null, evenIfFull: true);
         await using var leasesScope = leases.ConfigureAwait(false);
         try
         {

@@ -33,6 +33,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// </summary>
     public async Task ResumeAsync(CancellationToken stopping)
     {
+        await LearnSizeAsync(stopping).ConfigureAwait(false);
         var last = "0-0";
         while (await ListAsync(last, inFlight.CountToRead(ClaimBatch), stopping).ConfigureAwait(false) is [_, ..] ids)
         {
@@ -50,6 +51,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// </remarks>
     public async Task ReclaimAsync(CancellationToken stopping)
     {
+        await LearnSizeAsync(stopping).ConfigureAwait(false);
         do
         {
             var reply = await ClaimAsync(s_reclaim,
@@ -98,6 +100,15 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
                 [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, .. batch], cancellationToken)
                     .ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Asks Redis how large the entries of the stream can be.</summary>
+    private async Task LearnSizeAsync(CancellationToken cancellationToken)
+    {
+        var key = StreamKeys.LargestOf(group.Stream);
+        inFlight.Expect((long)(await group.Deployment.RunAsync(
+            key, database => database.SortedSetScoreAsync(key, "bytes", CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+                .ConfigureAwait(false) ?? 0));
     }
 
     /// <summary>Returns the ids of this consumer's pending entries or, in a partition, of all pending entries.</summary>

@@ -10,8 +10,6 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </summary>
 internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight, CancellationToken stopping)
 {
-    // Failed entries above this number are not scheduled. They stay pending until an instance claims them.
-    private const int MaxScheduled = 10_000;
     private const int MaxBatch = 100;
     private const string Work = "retry";
 
@@ -19,20 +17,20 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     private static readonly RedisScript s_claim = RedisScript.Load<RetrySchedule>("claim");
 
     private readonly Channel<(InFlightEntry Entry, long RetryAt)> _due = Channel.CreateUnbounded<(InFlightEntry, long)>();
-    private int _scheduled;
 
-    /// <summary>
-    /// Schedules the retry of an entry. Returns false if too many retries are scheduled; the entry is then no longer in flight.
-    /// </summary>
+    /// <summary>Schedules the retry of an entry.</summary>
     /// <remarks>
-    /// The delay doubles with each delivery up to the maximum, and is randomly shortened by up to half.
+    /// The delay doubles with each failure up to the maximum, and is randomly shortened by up to half. During an outage of Redis, it
+    /// doubles only four times, so that the group continues soon afterwards.
     /// </remarks>
-    public bool Add(InFlightEntry entry)
+    public void Add(InFlightEntry entry, EntryOutcome outcome)
     {
+        var doublings = outcome == EntryOutcome.Interrupted ? Math.Min(entry.Interruptions++, 4) : Math.Min(entry.Count.Failures - 1, 60);
         // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
-        var longest = Math.Min(group.Options.MaxRetryDelay.TotalMilliseconds,
-            group.Options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(entry.Count.Attempt - 1, 60)));
-        return Add(entry, TimeSpan.FromMilliseconds(longest * (1 - (Random.Shared.NextDouble() / 2))));
+        var longest = Math.Min(
+            group.Options.MaxRetryDelay.TotalMilliseconds, group.Options.RetryDelay.TotalMilliseconds * Math.Pow(2, doublings));
+        Add(entry, outcome == EntryOutcome.Deferred ? entry.RequestedDelay
+            : TimeSpan.FromMilliseconds(longest * (1 - (Random.Shared.NextDouble() / 2))));
     }
 
     /// <summary>Claims and dispatches the entries whose retry is due, until the consumer stops.</summary>
@@ -66,27 +64,18 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         }
     }
 
-    private bool Add(InFlightEntry entry, TimeSpan delay)
+    private void Add(InFlightEntry entry, TimeSpan delay)
     {
-        // An entry with an ordering key must stay in flight, because other entries may be waiting for it.
-        if (Volatile.Read(ref _scheduled) >= MaxScheduled && entry.Key is null)
-        {
-            inFlight.Remove(entry);
-            return false;
-        }
         // Free the memory during the delay. When the entry is claimed again, Redis returns its fields.
         entry.Fields = [];
         entry.Value = null;
         entry.Schedule(group.Clock.GetTimestamp() + (long)(delay.TotalSeconds * group.Clock.TimestampFrequency));
         _ = WaitAsync(entry, entry.RetryAt, delay);
-        return true;
     }
 
     private async Task WaitAsync(InFlightEntry entry, long retryAt, TimeSpan delay)
     {
-        Interlocked.Increment(ref _scheduled);
         await Task.Delay(delay, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        Interlocked.Decrement(ref _scheduled);
         _due.Writer.TryWrite((entry, retryAt));
     }
 

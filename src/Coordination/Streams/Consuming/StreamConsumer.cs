@@ -21,7 +21,7 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         // The reader can also end by itself, if the partition is lost. The other tasks must then end too.
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         stopping = ending.Token;
-        var inFlight = new InFlightEntries(group.Clock);
+        var inFlight = new InFlightEntries(group.Clock, group.Options.MaxPending);
         var acknowledger = new Acknowledger(group, inFlight);
         var retries = new RetrySchedule(group, inFlight, stopping);
         var dispatcher = new Dispatcher(group, inFlight, processor, acknowledger, retries);

@@ -1,4 +1,5 @@
--- KEYS: stream, dead letters. ARGV: group, entry id, event id, reason, deliveries. Returns 1 if the entry was moved to the dead letters.
+-- KEYS: stream, dead letters. ARGV: group, entry id, event id, reason, deliveries, trace id, stack trace.
+-- Returns 1 if the entry was moved to the dead letters.
 -- The script copies the entry only while it is pending, and then acknowledges it, so it is copied only once. If the copy fails, for
 -- example because the key has another type, the entry stays pending.
 --@include server-ms
@@ -9,8 +10,10 @@ local same = is_event(KEYS[1], ARGV[2], ARGV[3])
 -- After a failover, this id can belong to another event, which is delivered separately.
 if same == false then return 0 end
 if same then
+  -- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
+  redis.call('XDEL', KEYS[2], '0-0')
   redis.call('XADD', KEYS[2], '*', 'dead_group', ARGV[1], 'dead_entry_id', ARGV[2], 'dead_reason', ARGV[4],
-    'dead_deliveries', ARGV[5], 'dead_at_ms', string.format('%.0f', server_ms()),
+    'dead_deliveries', ARGV[5], 'dead_at_ms', string.format('%.0f', server_ms()), 'dead_trace_id', ARGV[6], 'dead_stack_trace', ARGV[7],
     unpack(pack_fields(redis.call('XRANGE', KEYS[1], ARGV[2], ARGV[2])[1][2])))
 end
 redis.call('XACK', KEYS[1], ARGV[1], ARGV[2])

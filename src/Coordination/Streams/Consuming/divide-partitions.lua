@@ -5,6 +5,8 @@
 -- ARGV: the calling instance, its consumer name, the number of partitions, the timeout for silent instances in ms, and 1 if the calling
 -- instance is leaving the group.
 --@include server-ms
+-- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
+redis.call('HDEL', KEYS[1], '')
 local now, count = server_ms(), tonumber(ARGV[3])
 local members, shares, owners = {}, {}, {}
 local function add(id)

@@ -2,9 +2,10 @@
 -- time lets other consumers claim them, and this delivery does not count. Newer servers have the command XNACK ... SILENT for this.
 for i = 4, #ARGV do
   local pending = redis.call('XPENDING', KEYS[1], ARGV[1], ARGV[i], ARGV[i], 1, ARGV[2])[1]
-  if pending then
+  -- The remainder is the number of open deliveries; see DeliveryCount.cs.
+  if pending and pending[4] % 500 > 0 then
     redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, ARGV[i], 'IDLE', ARGV[3],
-      'RETRYCOUNT', math.max(pending[4] - 1, 0), 'JUSTID')
+      'RETRYCOUNT', string.format('%.0f', pending[4] - 1), 'JUSTID')
   end
 end
 return 1

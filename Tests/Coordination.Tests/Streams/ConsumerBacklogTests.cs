@@ -1,0 +1,119 @@
+using AspireRedis.Coordination.Tests.PubSub;
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Puppet.Holding;
+using AspireRedis.Testing;
+using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Streams;
+
+/// <summary>Tests consumers that have more work than memory, in Redis or in their process.</summary>
+public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task Full_server_is_drained(int partitions)
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("full", partitions);
+        var (store, groups) = (client.StoreOf(topic), client.GroupsOf(topic));
+        await groups.CreateAsync("full", "g", StartPosition.Beginning);
+        for (var number = 0; number < 10; number++)
+        {
+            await store.WriteAsync(tx => tx.Schedule(new Numbered(number), TimeSpan.Zero));
+        }
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+        await Assert.ThrowsAsync<RedisServerException>(() => client.PublishAsync(topic, new Numbered(0)));
+
+        // Each handler publishes a second event, whose handler fails.
+        await using var group = new RunningGroup<Numbered>(client, topic,
+            new() { Group = "g", DeleteHandled = true, Durability = Durability.Replica },
+            (message, _) => message.Value.Number < 10 ? client.PublishAsync(topic, new Numbered(message.Value.Number + 10))
+                : throw new PermanentFailureException("no"));
+
+        await Eventually.TrueAsync(async () => await groups.DescribeAsync("full", "g") is { DeadLetters: 10, Pending: 0 }, "all events are finished");
+        Assert.Equal(Enumerable.Range(0, 20), group.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Overdue_events_count_as_lag_and_can_be_listed()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (topic, past) = (Numbered.Topic("overdue", 2), DateTimeOffset.FromUnixTimeSeconds(1_700_000_000));
+        var groups = client.GroupsOf(topic);
+        await groups.CreateAsync("overdue", "g", StartPosition.Beginning);
+        for (var number = 0; number < 10; number++)
+        {
+            await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(number), past.AddYears(number < 7 ? -number : 100), $"{number}"));
+        }
+
+        Assert.Equal(7, (await groups.DescribeAsync("overdue", "g"))!.Lag);
+        Assert.Equal(10, await groups.CountScheduledAsync("overdue"));
+        Assert.Equal(
+            [new("numbered", "6", past.AddYears(-6)), new("numbered", "5", past.AddYears(-5)), new("numbered", "4", past.AddYears(-4))],
+            await groups.ListScheduledAsync("overdue", 3));
+    }
+
+    [Fact]
+    public async Task Events_beyond_MaxPending_wait_in_the_stream_and_no_retry_comes_early()
+    {
+        const int Events = 60;
+        var (clock, day) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromDays(1));
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        await client.AppendNumbersAsync("{overflow}", 0, Events);
+        var isDown = true;
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{overflow}"),
+            new() { Group = "g", BatchSize = 1, MaxPending = 50, RetryDelay = day, MaxRetryDelay = day, MinIdle = TimeSpan.FromHours(1) },
+            (_, _) => Volatile.Read(ref isDown) ? throw new TimeoutException() : Task.CompletedTask);
+        await Eventually.TrueAsync(async () => (await client.Database.StreamPendingMessagesAsync("{overflow}", "g", Events, RedisValue.Null))
+            .Count(entry => entry.DeliveryCount == 1000) == 50, "50 events have failed");
+        Assert.Equal((50, 10), (group.Received.Count, (await client.Groups.DescribeAsync("{overflow}", "g"))!.Lag));
+
+        Volatile.Write(ref isDown, false);
+
+        await Eventually.TrueAsync(async () =>
+        {
+            clock.Advance(TimeSpan.FromHours(3));
+            return await client.Groups.DescribeAsync("{overflow}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 };
+        }, "all events are handled");
+        Assert.Equal(Events, group.Received.Numbers().Distinct().Count());
+    }
+
+    [Fact]
+    public async Task Ordering_key_that_throws_once_does_not_stall_a_consumer_at_its_limit()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{stuck}", 0, 100);
+        var lookUps = 0;
+        var topic = Numbered.Topic("{stuck}").With(events => events.OrderingKey
+            = numbered => numbered.Number > 0 ? "a" : lookUps++ == 0 ? throw new TimeoutException() : "b");
+
+        await using var group = new RunningGroup<Numbered>(client, topic,
+            new() { Group = "g", BatchSize = 10, MaxPending = 20, RetryDelay = TimeSpan.FromMilliseconds(200) },
+            (message, _) => message is { Value.Number: 1, DeliveryCount: < 3 } ? throw new TimeoutException() : Task.CompletedTask);
+
+        await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 100, "all events are handled");
+    }
+
+    [Fact]
+    public async Task Large_events_after_small_ones_are_not_read_far_ahead()
+    {
+        const int Size = 512 * 1024;
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (topic, most) = (new TestTopic<Said>("{mixed}"), 0L);
+        await client.PublishAsync(topic, Enumerable.Range(0, 324).Select(n => new Said("small", n)));
+        for (var i = 0; i < 60; i++)
+        {
+            await client.PublishAsync(topic, new Said(new string('x', Size), i));
+        }
+        var firstLarge = (await client.Database.StreamRangeAsync("{mixed}", count: 325))[^1].Id;
+
+        await using var group = new RunningGroup<Said>(client, topic, new() { Group = "g", MaxConcurrency = 1 }, async (_, _) => most = Math.Max(
+            most, (await client.Database.StreamPendingMessagesAsync("{mixed}", "g", 100, RedisValue.Null, firstLarge)).Length));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 384, "all events are handled");
+        Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);
+    }
+}
