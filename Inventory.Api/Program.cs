@@ -32,4 +32,5 @@ app.MapApiReference();
 app.MapProducts();
 app.MapReservations();
 app.MapDeadLetters().RequireAuthorization(Policies.Operators);
+app.MapConsumerGroups().RequireAuthorization(Policies.Operators);
 app.RunService();

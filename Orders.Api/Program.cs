@@ -42,6 +42,7 @@ app.MapApiReference();
 app.MapOrderPlacement();
 app.MapOrders();
 app.MapDeadLetters().RequireAuthorization(Policies.Operators);
+app.MapConsumerGroups().RequireAuthorization(Policies.Operators);
 app.MapRecurringJobs().RequireAuthorization(Policies.Operators);
 SystemView.Map(app);
 app.RunService();

@@ -15,9 +15,9 @@ public sealed partial class LayerTests
         ["src/Coordination"] =
         [
             "Diagnostics < Failover < Scripts < Durability < Locking < Partitioning < Deduplication < Streams",
+            "Locking < RateLimiting < Streams",
             "Streams < PubSub < Transactions",
             "Locking < Commands",
-            "Locking < RateLimiting",
             "Locking < Jobs",
             "Durability < Monitoring",
             "Failover < Switchover",

@@ -52,6 +52,10 @@ internal sealed class ConsumerHealthCheck(
 
     private IEnumerable<string> ProblemsOf(string stream, string group, ConsumerGroupStatus? status)
     {
+        if (status is { IsPaused: true })
+        {
+            yield return $"Group {group} of {stream} is paused.";
+        }
         if (status?.Lag > options.Value.MaxLag)
         {
             yield return string.Create(CultureInfo.InvariantCulture, $"Group {group} of {stream} is {status.Lag} entries behind.");

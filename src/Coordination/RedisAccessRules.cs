@@ -72,7 +72,7 @@ public sealed class RedisAccessRules
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names) => Locks([.. names.SelectMany(name => new[] { $"job:{name}", $"leader:{name}" })]);
 
-    /// <summary>Allows all rate limits.</summary>
+    /// <summary>Allows all rate limits, including those of consumer groups.</summary>
     public RedisAccessRules RateLimits() => Locks("ratelimit:");
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>

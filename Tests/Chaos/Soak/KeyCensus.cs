@@ -32,7 +32,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:by-[a-z]+|[a-z_:-]+:partitions|job:.+"),
-        new("instances of a consumer group", false, $"{Stream}:(instances|handler):.+"),
+        new("instances of a consumer group", false, $"{Stream}:(instances|handler|state):.+"),
         new("last fencing token of a lock", false, $"{Lock}:fence"),
         new("lease or its queue", true, Lock),
         new("rate limit", true, "ratelimit:.+"),

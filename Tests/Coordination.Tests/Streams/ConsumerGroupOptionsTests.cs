@@ -17,6 +17,8 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         // Each handler has a worker, so this number would need gigabytes of memory.
         { "MaxConcurrency", o => o.MaxConcurrency = int.MaxValue },
         { "MaxDeliveries", o => o.MaxDeliveries = 0 },
+        { "MaxGroupConcurrency", o => o.MaxGroupConcurrency = 0 },
+        { "MaxGroupRate", o => o.MaxGroupRate = double.NaN },
         { "HandlerTimeout", o => o.HandlerTimeout = TimeSpan.Zero },
         // XREADGROUP treats BLOCK 0 as infinite.
         { "BlockTimeout", o => o.BlockTimeout = TimeSpan.Zero },

@@ -103,7 +103,7 @@ internal sealed class TestClient : IAsyncDisposable
     public IRedisCommands CreateCommands(DurableWriter writer)
         => new RedisCommands(Deployment, writer, Defaults, Leases);
 
-    public IConsumerGroups GroupsOf(TestTopic<Numbered> topic) => new RedisConsumerGroups(Deployment, topic.Types);
+    public IConsumerGroups GroupsOf(TestTopic<Numbered> topic) => new RedisConsumerGroups(Deployment, topic.Types, Writer, Defaults);
 
     public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types);
 

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.Logging;
 
@@ -11,7 +12,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class ConsumerGroup(
     RedisDeployment deployment, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, DurableWriter writer,
-    DefaultDurability defaults, TimeProvider clock, ILogger logger)
+    DefaultDurability defaults, IRateLimiters limiters, TimeProvider clock, ILogger logger)
 {
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
@@ -93,11 +94,13 @@ internal sealed class ConsumerGroup(
         : Periodic.RunAsync(HandledTypes.Interval, clock, () => _handledTypes.AnnounceAsync(stopping),
             e => logger.LogDebug(e, "Group {Group} could not record its event types.", options.Group), stopping);
 
-    private Task ConsumeAsync(CancellationToken stopping)
+    private async Task ConsumeAsync(CancellationToken stopping)
     {
+        using var limits = options is { MaxGroupRate: null, MaxGroupConcurrency: null } ? null : new GroupLimits(limiters, options);
         var (handlers, lastTry) = (new SemaphoreSlim(options.MaxConcurrency), new SemaphoreSlim(1));
-        return stream.Parts.Count == 1 ? ConsumeAsync(0, null, stopping)
-            : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, Failures, clock, logger).RunAsync(stopping);
+        await (stream.Parts.Count == 1 ? ConsumeAsync(0, null, stopping)
+            : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, Failures, clock, logger).RunAsync(stopping))
+                .ConfigureAwait(false);
 
         Task ConsumeAsync(int partition, PartitionFence? fence, CancellationToken until)
         {
@@ -106,12 +109,13 @@ internal sealed class ConsumerGroup(
                 Fence = fence,
                 Handlers = handlers,
                 LastTry = lastTry,
+                Limits = limits,
                 Connections = _connections,
                 Failures = Failures,
                 IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),
             };
-            var processor = new EventProcessor(group, routes, _handledTypes, new EventConfirmer(group, writer, defaults));
-            return new StreamConsumer(group, processor).RunAsync(until);
+            return new GroupGate(group, open => new(open, routes, _handledTypes, new EventConfirmer(open, writer, defaults)))
+                .RunAsync(until);
         }
     }
 }

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.RateLimiting;
 
 namespace AspireRedis.Coordination;
 
@@ -40,6 +41,18 @@ public class ConsumerGroupOptions
     /// 10,000.
     /// </summary>
     public int MaxConcurrency { get; set; } = 8;
+
+    /// <summary>
+    /// Gets or sets the maximum number of handlers that run concurrently in all instances and for all streams of the group, up to 100,000.
+    /// Each delivery then needs two more calls to Redis. The default is null, for no limit.
+    /// </summary>
+    public int? MaxGroupConcurrency { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum number of handlers that start per second in all instances and for all streams of the group, from 0.001 to
+    /// 1,000,000. Each delivery then needs one more call to Redis. The default is null, for no limit.
+    /// </summary>
+    public double? MaxGroupRate { get; set; }
 
     /// <summary>
     /// Gets or sets the maximum time that a read waits for entries before it is repeated. New entries are returned immediately. Reads of
@@ -124,6 +137,8 @@ public class ConsumerGroupOptions
         OptionRange.Check(BatchSize, 1, MaxCount);
         // Each handler needs a worker, and each partition has workers of its own.
         OptionRange.Check(MaxConcurrency, 1, MaxCount);
+        OptionRange.Check(MaxGroupConcurrency ?? 1, 1, ConcurrencyLimit.HighestPermitLimit, nameof(MaxGroupConcurrency));
+        OptionRange.Check(MaxGroupRate ?? 1, 0.001, 1_000_000, nameof(MaxGroupRate));
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
         OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));

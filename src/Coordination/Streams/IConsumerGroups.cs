@@ -1,10 +1,11 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Inspects, creates and deletes consumer groups, including those of other services.</summary>
+/// <summary>Inspects and controls consumer groups, including those of other services.</summary>
 /// <remarks>
 /// All methods throw a <see cref="PartitionException"/> if the stream has other partitions in Redis than in this process. They throw a
 /// <see cref="RedisUnavailableException"/> if no primary accepted a command in time, and a <see cref="RedisOutcomeUnknownException"/> if a
-/// reply was lost. In the last case, the change may have been made, and you can repeat the call. Safe for concurrent use.
+/// reply was lost. In the last case, the change may have been made, and you can repeat the call. The same holds for a
+/// <see cref="NotDurableException"/>, which means that the replicas have not acknowledged a change. Safe for concurrent use.
 /// </remarks>
 public interface IConsumerGroups
 {
@@ -33,6 +34,20 @@ public interface IConsumerGroups
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
+
+    /// <summary>Pauses a group in all instances, including those that start later. The stream keeps its events.</summary>
+    /// <remarks>
+    /// The instances usually notice this within milliseconds, and after 5 s if a message is lost. Handlers that are running can then finish
+    /// within <see cref="ConsumerGroupOptions.DrainTimeout"/>. This method does not wait for them.
+    /// </remarks>
+    /// <inheritdoc cref="DescribeAsync" path="/param"/>
+    /// <returns>true if the group exists; otherwise, false.</returns>
+    Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default);
+
+    /// <summary>Resumes a paused group. Events that were waiting for a retry are delivered at once.</summary>
+    /// <inheritdoc cref="DescribeAsync" path="/param"/>
+    /// <returns>true if the group exists; otherwise, false.</returns>
+    Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Returns the number of events that are scheduled for a stream, including overdue ones.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -65,4 +80,8 @@ public interface IConsumerGroups
 /// </param>
 public sealed record ConsumerGroupStatus(
     string Stream, string Group, long? Lag, long Pending, TimeSpan? OldestPendingAge, long Consumers, long DeadLetters,
-    TimeSpan? SilentFor);
+    TimeSpan? SilentFor)
+{
+    /// <summary>Gets a value indicating whether the group is paused.</summary>
+    public bool IsPaused { get; init; }
+}

@@ -5,8 +5,10 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Applies each call to all partitions of a stream. The static methods work on one partition.</summary>
-internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes events) : IConsumerGroups
+internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes events, DurableWriter writer, DefaultDurability defaults)
+    : IConsumerGroups
 {
+    private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
     private static readonly RedisScript s_describe
         = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
 
@@ -30,11 +32,14 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         => (await InEachPartAsync(stream, group, part => CreateAsync(deployment, part, group, from, cancellationToken), cancellationToken)
             .ConfigureAwait(false)).Contains(true);
 
-    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => (await InEachPartAsync(stream, group, part => UnlessAsync("ERR The XGROUP subcommand requires the key to exist.", false,
-            deployment.RunAsync(
-                part.Key, database => database.StreamDeleteConsumerGroupAsync(part.Key, group), repeatable: false, cancellationToken)),
-            cancellationToken).ConfigureAwait(false)).Contains(true);
+    public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => ChangeAsync(stream, group, "delete", cancellationToken);
+
+    public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => ChangeAsync(stream, group, "pause", cancellationToken);
+
+    public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => ChangeAsync(stream, group, "resume", cancellationToken);
 
     public async Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
         => (await InEachScheduleAsync(stream, (database, key) => database.SortedSetLengthAsync(key, flags: CommandFlags.DemandMaster),
@@ -59,10 +64,13 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
     {
         var reply = (long[])(await deployment.EvaluateAsync(
-            s_describe, [part.Key, StreamKeys.DeadLettersOf(part.Key), StreamKeys.ScheduleOf(part.Key)[0]], [group], cancellationToken)
-                .ConfigureAwait(false))!;
-        return reply is [var lag, var pending, var oldest, var consumers, var deadLetters, var silence]
+            s_describe, [.. KeysOf(part, group), StreamKeys.DeadLettersOf(part.Key), StreamKeys.ScheduleOf(part.Key)[0]], [group],
+            cancellationToken).ConfigureAwait(false))!;
+        return reply is [var lag, var pending, var oldest, var consumers, var deadLetters, var silence, var isPaused]
             ? new(part.Stream, group, lag < 0 ? null : lag, pending, Age(oldest), consumers, deadLetters, Age(silence))
+            {
+                IsPaused = isPaused == 1,
+            }
             : null;
 
         static TimeSpan? Age(long milliseconds) => milliseconds < 0 ? null : TimeSpan.FromMilliseconds(milliseconds);
@@ -74,17 +82,21 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
             .ConfigureAwait(false), group => group.Name);
 
     /// <returns>true if the group was created; false if it already exists.</returns>
-    public static Task<bool> CreateAsync(
+    public static async Task<bool> CreateAsync(
         RedisDeployment deployment, StreamPart part, string group, StartPosition from, CancellationToken cancellationToken)
-        => UnlessAsync("BUSYGROUP", false, deployment.RunAsync(
-            part.Key, database => database.StreamCreateConsumerGroupAsync(part.Key, group, from.AfterId, createStream: true),
-            repeatable: false, cancellationToken));
+        => (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), [group, "create", "", from.AfterId], cancellationToken)
+            .ConfigureAwait(false);
+
+    private static RedisKey[] KeysOf(StreamPart part, string group) => [part.Key, StreamKeys.StateOf(part.Key, group)];
 
     private static ConsumerGroupStatus? Sum(string stream, ConsumerGroupStatus?[] parts)
         => parts.OfType<ConsumerGroupStatus>().ToList() is [var first, ..] found
             // If the lag of one partition is unknown, the total is unknown too. Sum would ignore this partition.
             ? new(stream, first.Group, found.Exists(s => s.Lag is null) ? null : found.Sum(s => s.Lag), found.Sum(s => s.Pending),
                 found.Max(s => s.OldestPendingAge), found.Max(s => s.Consumers), found.Sum(s => s.DeadLetters), found.Max(s => s.SilentFor))
+            {
+                IsPaused = found.Exists(s => s.IsPaused),
+            }
             : null;
 
     /// <summary>Returns the result of a command, or a substitute if Redis replies with an expected error.</summary>
@@ -99,6 +111,13 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
             return substitute;
         }
     }
+
+    /// <summary>Runs <c>change-group.lua</c> in each partition, so durably that a failover does not undo it.</summary>
+    private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
+        => (await InEachPartAsync(stream, group, async part => (bool)await writer.EvaluateAsync(
+            s_change, KeysOf(part, group), [group, operation, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
+            await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false), cancellationToken).ConfigureAwait(false),
+            cancellationToken).ConfigureAwait(false)).Contains(true);
 
     private async Task<T[]> InEachScheduleAsync<T>(
         string stream, Func<IDatabase, RedisKey, Task<T>> readAsync, CancellationToken cancellationToken)

@@ -20,6 +20,9 @@ internal static class StreamKeys
     /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
     public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
 
+    /// <summary>The hash that records whether a group is paused.</summary>
+    public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
+
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";
 

@@ -158,6 +158,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             }
 
             isPreparing = true;
+            using var permit = group.Limits is { } limits ? await limits.AcquireAsync(stopping).ConfigureAwait(false) : null;
             var durability = await confirmer.DurabilityAsync(drained).ConfigureAwait(false);
             delivery.IsDurable = durability != Durability.Memory;
             if (delivery.IsDurable && !await confirmer.ConfirmAsync(entry, durability, drained).ConfigureAwait(false))

@@ -20,6 +20,9 @@ internal sealed record GroupContext(
     /// <summary>Gets the limit for concurrent handlers, which all partitions of an instance share.</summary>
     public required SemaphoreSlim Handlers { get; init; }
 
+    /// <summary>Gets the limits that the instances share; null if there are none.</summary>
+    public GroupLimits? Limits { get; init; }
+
     /// <summary>Gets the lock for the last try of an entry that may crash the process. All partitions of an instance share it.</summary>
     public SemaphoreSlim LastTry { get; init; } = new(1);
 
@@ -74,6 +77,25 @@ internal sealed record GroupContext(
     public void Report(string work, Exception failure, LogLevel? level = null) => Failures.Report(Part, work, failure, level);
 
     public void Clear(string work) => Failures.Clear(Part, work);
+
+    /// <summary>
+    /// Runs <paramref name="work"/> every third of MinIdle. One renewal can therefore fail without other instances claiming entries that
+    /// are still being handled.
+    /// </summary>
+    /// <param name="name">The name of the work in <see cref="GroupFailures"/>.</param>
+    /// <param name="work">The work to repeat.</param>
+    /// <param name="until">A token that ends the repetition.</param>
+    /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>
+    public Task RepeatAsync(string name, Func<Task> work, CancellationToken until, bool alsoInStandby = false)
+        => Periodic.RunAsync(Options.MinIdle / 3, Clock, async () =>
+        {
+            if (!alsoInStandby)
+            {
+                await Primary.WaitUntilActiveAsync(until).ConfigureAwait(false);
+            }
+            await work().ConfigureAwait(false);
+            Clear(name);
+        }, e => Report(name, e), until);
 
     /// <summary>Logs and counts entries that were deleted before the group had finished them.</summary>
     public void ReportDeleted(string[] ids)

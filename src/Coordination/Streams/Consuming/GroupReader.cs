@@ -32,7 +32,11 @@ internal sealed class GroupReader(
             {
                 // A standby region does not consume events.
                 await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                await EnsureGroupAsync(stopping).ConfigureAwait(false);
+                await RedisConsumerGroups.CreateAsync(group.Deployment, group.Part, group.Options.Group, _startAt, stopping)
+                    .ConfigureAwait(false);
+                // If the group is missing later, it was deleted, perhaps together with its stream. The new group then starts at the
+                // beginning, so that it does not miss any events.
+                _startAt = StartPosition.Beginning;
                 await (group.Fence is null ? ReadStreamAsync(stopping) : ReadPartitionAsync(stopping)).ConfigureAwait(false);
             }
             catch (Exception e) when (e is LeaseLostException || stopping.IsCancellationRequested)
@@ -51,28 +55,6 @@ internal sealed class GroupReader(
                     : isPlanned ? LogLevel.Information : LogLevel.Warning);
             }
         }
-    }
-
-    /// <summary>
-    /// Creates the group if it does not exist. Redis can reject <c>XGROUP CREATE</c> even if the group exists, because memory is full or
-    /// the user has no permission. This method therefore checks first whether the group exists.
-    /// </summary>
-    private async Task EnsureGroupAsync(CancellationToken cancellationToken)
-    {
-        try
-        {
-            await group.Deployment.RunAsync(
-                group.Stream, database => database.StreamPendingAsync(group.Stream, group.Options.Group, CommandFlags.DemandMaster),
-                repeatable: true, cancellationToken).ConfigureAwait(false);
-        }
-        catch (RedisServerException e) when (e.HasCode("NOGROUP"))
-        {
-            await RedisConsumerGroups.CreateAsync(group.Deployment, group.Part, group.Options.Group, _startAt, cancellationToken)
-                .ConfigureAwait(false);
-        }
-        // If the group is missing later, it was deleted, perhaps together with its stream. The new group then starts at the beginning, so
-        // that it does not miss any events.
-        _startAt = StartPosition.Beginning;
     }
 
     /// <summary>Reads a stream without partitions. The reads block, so they need a connection of their own.</summary>

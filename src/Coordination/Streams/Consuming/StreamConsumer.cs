@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// Consumes one stream for a group. Entries pass from the <see cref="GroupReader"/> through the <see cref="Dispatcher"/>, the
 /// <see cref="EventProcessor"/> and the handler to the <see cref="Acknowledger"/>.
 /// </summary>
-internal sealed class StreamConsumer(GroupContext group, EventProcessor processor)
+internal sealed class StreamConsumer(GroupContext group, EventProcessor processor, WakeUps wakeUps)
 {
     // The maximum time to send the last acknowledgements and to release unstarted entries at shutdown.
     private static readonly TimeSpan s_closing = TimeSpan.FromSeconds(2);
@@ -17,7 +17,6 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
     /// </summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        StreamMetrics.Begin(group.Tags);
         // The reader can also end by itself, if the partition is lost. The other tasks must then end too.
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         stopping = ending.Token;
@@ -26,7 +25,6 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var retries = new RetrySchedule(group, inFlight, stopping);
         var dispatcher = new Dispatcher(group, inFlight, processor, acknowledger, retries);
         var pending = new PendingEntries(group, inFlight, dispatcher);
-        var wakeUps = new WakeUps(group);
         var reader = new GroupReader(group, inFlight, dispatcher, pending, wakeUps);
         // Without partitions, several instances read the stream, so their consumer names must be unique.
         var presence = group.Fence is null ? new ConsumerPresence(group) : null;
@@ -41,14 +39,10 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var retrying = retries.RunAsync(dispatcher);
         // Reclaiming and refreshing need separate loops: reclaiming waits for free handlers, but refreshing must not wait. Refreshing
         // continues after the reader has ended, so that no other instance claims the entries of handlers that are still running.
-        var refreshing = RepeatAsync("keep its entries", () => pending.RefreshAsync(closing.Token), closing.Token);
-        var sampling = RepeatAsync("measure its lag",
-            () => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, stopping), stopping, alsoInStandby: true);
+        var refreshing = group.RepeatAsync("keep its entries", () => pending.RefreshAsync(closing.Token), closing.Token);
         var registering = presence is null ? Task.CompletedTask
-            : RepeatAsync("register its name", () => presence.RegisterAsync(leaving.Token), leaving.Token);
-        var reclaiming = RepeatAsync("take over entries", () => pending.ReclaimAsync(stopping), stopping);
-        var appendingDue = new DueEvents(group, wakeUps).RunAsync(stopping);
-        var listening = wakeUps.RunAsync(stopping);
+            : group.RepeatAsync("register its name", () => presence.RegisterAsync(leaving.Token), leaving.Token);
+        var reclaiming = group.RepeatAsync("take over entries", () => pending.ReclaimAsync(stopping), stopping);
         try
         {
             await reader.RunAsync(stopping).ConfigureAwait(false);
@@ -68,9 +62,8 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
             await registering.ConfigureAwait(false);
             await ReleaseAsync(pending, reader.LastId, presence, closing.Token).ConfigureAwait(false);
             await closing.CancelAsync().ConfigureAwait(false);
-            await Task.WhenAll(refreshing, sampling, reclaiming, retrying, appendingDue, listening).ConfigureAwait(false);
+            await Task.WhenAll(refreshing, reclaiming, retrying).ConfigureAwait(false);
             group.Failures.Clear(group.Part);
-            StreamMetrics.Forget(group.Part, group.Options.Group);
         }
     }
 
@@ -106,23 +99,4 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
                 group.Stream);
         }
     }
-
-    /// <summary>
-    /// Runs <paramref name="work"/> every third of MinIdle. One renewal can therefore fail without other instances claiming entries that
-    /// are still being handled.
-    /// </summary>
-    /// <param name="name">The name of the work in <see cref="GroupFailures"/>.</param>
-    /// <param name="work">The work to repeat.</param>
-    /// <param name="until">A token that ends the repetition.</param>
-    /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>
-    private Task RepeatAsync(string name, Func<Task> work, CancellationToken until, bool alsoInStandby = false)
-        => Periodic.RunAsync(group.Options.MinIdle / 3, group.Clock, async () =>
-        {
-            if (!alsoInStandby)
-            {
-                await group.Primary.WaitUntilActiveAsync(until).ConfigureAwait(false);
-            }
-            await work().ConfigureAwait(false);
-            group.Clear(name);
-        }, e => group.Report(name, e), until);
 }

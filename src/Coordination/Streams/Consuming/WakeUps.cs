@@ -14,6 +14,9 @@ internal sealed class WakeUps(GroupContext group)
     /// <summary>The message for a new scheduled event that is due before all others.</summary>
     public const string Schedule = "schedule";
 
+    /// <summary>The message for a group that was paused or resumed.</summary>
+    public const string State = "state";
+
     private const string Work = "subscribe";
 
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);

@@ -1,0 +1,56 @@
+using System.Threading.RateLimiting;
+using AspireRedis.Coordination.RateLimiting;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Enforces the limits that all instances and streams of a group share. Safe for concurrent use.</summary>
+internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions options) : IDisposable
+{
+    private readonly RateLimiter? _concurrency = options.MaxGroupConcurrency is not { } handlers ? null
+        : Create(limiters, options, new ConcurrencyLimit { Policy = "group-concurrency", PermitLimit = handlers, LeaseTtl = options.MinIdle });
+
+    private readonly RateLimiter? _rate = options.MaxGroupRate is not { } rate ? null : Create(limiters, options, BucketOf(rate));
+
+    /// <summary>Waits until a handler may start. The caller disposes the result when the handler has ended.</summary>
+    /// <exception cref="InvalidOperationException">Redis is unavailable, or rejects the limiter's script.</exception>
+    public async ValueTask<IDisposable?> AcquireAsync(CancellationToken cancellationToken)
+    {
+        // The rate comes last. Otherwise, handlers could collect their permits while they wait, and then start all at once.
+        var running = await AcquireAsync(_concurrency, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            (await AcquireAsync(_rate, cancellationToken).ConfigureAwait(false))?.Dispose();
+            return running;
+        }
+        catch
+        {
+            running?.Dispose();
+            throw;
+        }
+    }
+
+    public void Dispose()
+    {
+        _concurrency?.Dispose();
+        _rate?.Dispose();
+    }
+
+    /// <summary>Returns a bucket that holds the permits of a tenth of a second, and at least one.</summary>
+    private static TokenBucketLimit BucketOf(double rate)
+    {
+        var burst = Math.Max(1, (int)(rate / 10));
+        return new() { Policy = "group-rate", TokenLimit = burst, TokensPerPeriod = burst, ReplenishmentPeriod = TimeSpan.FromSeconds(burst / rate) };
+    }
+
+    private static RateLimiter Create(IRateLimiters limiters, ConsumerGroupOptions options, RedisRateLimit limit) => limiters.Create(
+        limit with
+        {
+            QueueLimit = options.MaxConcurrency, QueueTimeout = TimeSpan.FromDays(1), DecisionTimeout = RedisPrimary.RetryTimeout,
+            WhenUnavailable = UnavailableBehavior.Refuse,
+        }, options.Group);
+
+    private static async ValueTask<RateLimitLease?> AcquireAsync(RateLimiter? limiter, CancellationToken cancellationToken)
+        => limiter is null ? null
+            : await limiter.AcquireAsync(1, cancellationToken).ConfigureAwait(false) is { IsAcquired: true } permit ? permit
+            : throw new InvalidOperationException("Redis has not granted a permit for the group's MaxGroupRate or MaxGroupConcurrency.");
+}

@@ -1,0 +1,19 @@
+-- KEYS: stream, state of the group. ARGV: group, operation, the channel that wakes consumers, the id after which a new group reads.
+-- The operations are create, delete, pause and resume. Returns 0 if the group already exists (create) or does not exist (all others).
+--@include find-group
+local operation = ARGV[2]
+if (operation == 'create') == (info ~= nil) then return 0 end
+if operation == 'create' then
+  redis.call('XGROUP', 'CREATE', KEYS[1], name, ARGV[4], 'MKSTREAM')
+  return 1
+end
+-- After this write, Redis accepts the others even if its memory is full.
+redis.call('HDEL', KEYS[2], 'paused')
+if operation == 'pause' then
+  redis.call('HSET', KEYS[2], 'paused', 1)
+elseif operation == 'delete' then
+  redis.call('XGROUP', 'DESTROY', KEYS[1], name)
+end
+-- Consumers also poll, so a missing permission only delays them.
+redis.pcall('PUBLISH', ARGV[3], 'state')
+return 1
