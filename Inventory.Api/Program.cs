@@ -21,7 +21,7 @@ builder.AddRedisCoordination().AddShopContracts(partitions)
     .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
     .AddHandler<OrderPaid, Stock>("stock")
     .AddHandler<OrderEnded, Stock>("stock")
-    .AddHandler<OrderPaid, SalesProjection>("sales")
+    .AddHandler<OrderPaid, SalesProjection>(SalesProjection.Group)
     .AddChannelHandler<ProductChanged, ProductFeed>();
 builder.AddRedisRateLimits();
 

@@ -35,6 +35,8 @@ internal static class ProductEndpoints
             .DisableRequestTimeout();
         products.MapGet("/products/{sku}", GetAsync).WithSummary("Returns a product and its stock.").AllowAnonymous();
         products.MapGet("/products/{sku}/sales", GetSalesAsync).WithSummary("Returns the number of sold items.").AllowAnonymous();
+        products.MapPost("/sales/rebuild", SalesProjection.RebuildAsync).RequireAuthorization(Policies.Operators)
+            .WithSummary("Counts all sold items again from the events. Until that has finished, the numbers are too low.");
     }
 
     public static ProblemHttpResult UnknownSku(string sku)

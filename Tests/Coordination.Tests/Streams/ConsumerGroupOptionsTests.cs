@@ -16,6 +16,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
         { "MaxConcurrency", o => o.MaxConcurrency = 0 },
         // Each handler has a worker, so this number would need gigabytes of memory.
         { "MaxConcurrency", o => o.MaxConcurrency = int.MaxValue },
+        { "Group", o => o.Group = "sales#1" },
         { "MaxDeliveries", o => o.MaxDeliveries = 0 },
         { "MaxGroupConcurrency", o => o.MaxGroupConcurrency = 0 },
         { "MaxGroupRate", o => o.MaxGroupRate = double.NaN },

@@ -130,6 +130,10 @@ public class ConsumerGroupOptions
     internal void Validate()
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(Group);
+        if (StreamKeys.GroupOf(Group) != Group)
+        {
+            throw new ArgumentException($"The name '{Group}' must not end with '#' and a number, which marks restarted groups.", nameof(Group));
+        }
         if (Consumer is not null)
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(Consumer);

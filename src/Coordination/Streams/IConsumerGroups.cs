@@ -49,6 +49,22 @@ public interface IConsumerGroups
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
 
+    /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
+    /// <remarks>
+    /// The group begins a new <see cref="EventContext.Epoch"/>, in which the transactions of its handlers take effect again. This includes
+    /// the events that they publish. Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the
+    /// call fails with an error of Redis, only some partitions may have restarted, so repeat it.
+    /// </remarks>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="from">The position at which the group starts to read in each partition.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>The new epoch.</returns>
+    /// <exception cref="InvalidOperationException">
+    /// The group does not exist. Or events were deleted, and <paramref name="from"/> is not after the oldest one that remains.
+    /// </exception>
+    Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+
     /// <summary>Returns the number of events that are scheduled for a stream, including overdue ones.</summary>
     /// <param name="stream">The name of the stream.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

@@ -61,6 +61,12 @@ public sealed record EventContext(string EventId)
     /// <summary>Gets the name of the consumer group.</summary>
     public string Group { get; init; } = "";
 
+    /// <summary>
+    /// Gets the number of calls of <see cref="IConsumerGroups.RestartAsync"/> before this delivery. Store it with the data that you
+    /// rebuild: start afresh if it is higher than the stored one, and ignore the event if it is lower.
+    /// </summary>
+    public long Epoch { get; init; }
+
     /// <summary>Gets the Redis key of the stream or partition that the event was read from.</summary>
     public string Stream { get; init; } = "";
 

@@ -9,6 +9,7 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
     : IConsumerGroups
 {
     private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
+    private static readonly RedisScript s_restart = RedisScript.Load<RedisConsumerGroups>("restart-group", repeatable: true);
     private static readonly RedisScript s_describe
         = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
 
@@ -40,6 +41,24 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
 
     public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default)
         => ChangeAsync(stream, group, "resume", cancellationToken);
+
+    public async Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+    {
+        _ = await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false)
+            ?? throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
+        // Check all partitions first, so that one that was trimmed does not leave the others restarted.
+        var next = await RunAsync(epoch: 0).ConfigureAwait(false) + 1;
+        await RunAsync(next).ConfigureAwait(false);
+        return next;
+
+        async Task<long> RunAsync(long epoch)
+        {
+            var epochs = await RunDurablyAsync(s_restart, stream, group, [from.AfterId, epoch], cancellationToken).ConfigureAwait(false);
+            return epochs.Min() >= 0 ? epochs.Max() : throw new InvalidOperationException(
+                $"The group '{group}' cannot restart after entry {from}, because later events of '{stream}' may have been deleted. "
+                + "Start at a later position.");
+        }
+    }
 
     public async Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
         => (await InEachScheduleAsync(stream, (database, key) => database.SortedSetLengthAsync(key, flags: CommandFlags.DemandMaster),
@@ -79,7 +98,7 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
     public static async Task<string[]> NamesAsync(RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
         => Array.ConvertAll(await UnlessAsync("ERR no such key", [], deployment.RunAsync(
             part.Key, database => database.StreamGroupInfoAsync(part.Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken))
-            .ConfigureAwait(false), group => group.Name);
+            .ConfigureAwait(false), group => StreamKeys.GroupOf(group.Name));
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public static async Task<bool> CreateAsync(
@@ -112,12 +131,16 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         }
     }
 
-    /// <summary>Runs <c>change-group.lua</c> in each partition, so durably that a failover does not undo it.</summary>
     private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
-        => (await InEachPartAsync(stream, group, async part => (bool)await writer.EvaluateAsync(
-            s_change, KeysOf(part, group), [group, operation, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
+        => (await RunDurablyAsync(s_change, stream, group, [operation], cancellationToken).ConfigureAwait(false)).Contains(1);
+
+    /// <summary>Runs a script in each partition, and waits for the replicas, so that a failover does not undo it.</summary>
+    private Task<long[]> RunDurablyAsync(
+        RedisScript script, string stream, string group, RedisValue[] arguments, CancellationToken cancellationToken)
+        => InEachPartAsync(stream, group, async part => (long)await writer.EvaluateAsync(
+            script, KeysOf(part, group), [group, .. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
             await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false), cancellationToken).ConfigureAwait(false),
-            cancellationToken).ConfigureAwait(false)).Contains(true);
+            cancellationToken);
 
     private async Task<T[]> InEachScheduleAsync<T>(
         string stream, Func<IDatabase, RedisKey, Task<T>> readAsync, CancellationToken cancellationToken)

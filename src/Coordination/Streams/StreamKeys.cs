@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -6,8 +7,17 @@ namespace AspireRedis.Coordination;
 /// Builds the Redis keys that belong to a stream. Group names and event ids are escaped, because they can contain colons, which separate
 /// the parts of a key.
 /// </summary>
-internal static class StreamKeys
+internal static partial class StreamKeys
 {
+    /// <summary>
+    /// The name of a group in Redis. Each restart gives it a new name, so that an instance that has not noticed the restart can neither
+    /// read nor acknowledge an entry of the new epoch.
+    /// </summary>
+    public static string NameOf(string group, long epoch) => epoch == 0 ? group : $"{group}#{epoch}";
+
+    /// <summary>The group that has a name in Redis.</summary>
+    public static string GroupOf(string name) => EpochSuffix().Replace(name, "");
+
     /// <summary>The stream for entries that could not be handled.</summary>
     public static string DeadLettersOf(string stream) => $"{stream}:dead";
 
@@ -20,7 +30,7 @@ internal static class StreamKeys
     /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
     public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
 
-    /// <summary>The hash that records whether a group is paused.</summary>
+    /// <summary>The hash that records the epoch of a group, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
     /// <summary>The hash with the running instances of a group.</summary>
@@ -46,4 +56,7 @@ internal static class StreamKeys
 
     private static string Escape(string name)
         => name.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
+
+    [GeneratedRegex("#[0-9]+$")]
+    private static partial Regex EpochSuffix();
 }

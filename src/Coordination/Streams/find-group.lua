@@ -1,7 +1,8 @@
--- For scripts whose first keys are a stream and the state of a group, and whose first argument is the group. Defines its name in Redis,
--- and its fields of XINFO GROUPS, which are nil if it does not exist.
+-- For scripts whose first keys are a stream and the state of a group, and whose first argument is the group. Defines its epoch, its name in
+-- Redis (see StreamKeys.NameOf), and its fields of XINFO GROUPS, which are nil if it does not exist.
 --@include entry-ids
-local name, info = ARGV[1], nil
+local epoch = tonumber(redis.call('HGET', KEYS[2], 'epoch')) or 0
+local name, info = epoch > 0 and ARGV[1] .. '#' .. epoch or ARGV[1], nil
 for _, group in ipairs(redis.call('EXISTS', KEYS[1]) == 1 and redis.call('XINFO', 'GROUPS', KEYS[1]) or {}) do
   if fields_of(group)['name'] == name then info = fields_of(group) end
 end

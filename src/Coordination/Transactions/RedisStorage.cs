@@ -180,7 +180,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add(send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH", null, deployment.ChannelPrefix + send.Key, send.Payload);
                 break;
             case Change.Acknowledge { Event: var handled } acknowledge:
-                call.Add("acknowledge", handled.Stream, handled.Group, handled.EntryId, acknowledge.IsDurable ? "" : handled.EventId);
+                call.Add("acknowledge", handled.Stream, StreamKeys.NameOf(handled.Group, handled.Epoch), handled.EntryId,
+                    acknowledge.IsDurable ? "" : handled.EventId);
                 break;
         }
     }

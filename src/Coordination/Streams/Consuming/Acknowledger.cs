@@ -73,9 +73,9 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             if (ids.Length > 0)
             {
                 Task acknowledging = group.Fence is null && !group.Options.DeleteHandled
-                    ? commands.Database.StreamAcknowledgeAsync(group.Stream, group.Options.Group, ids)
+                    ? commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, ids)
                     : group.EvaluateAsync(commands, group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge,
-                        [group.Options.Group, .. ids]);
+                        [group.Name, .. ids]);
                 await acknowledging.WaitAsync(giveUp).ConfigureAwait(false);
                 }
             group.Clear(Work);
@@ -111,7 +111,7 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             return;
         }
         var verified = (long[])(await group.EvaluateAsync(commands, s_verify,
-            [group.Options.Group, .. unverified.SelectMany(e => new RedisValue[] { e.Id, e.EventIdIn(group.Stream) })]).WaitAsync(giveUp)
+            [group.Name, .. unverified.SelectMany(e => new RedisValue[] { e.Id, e.EventIdIn(group.Stream) })]).WaitAsync(giveUp)
                 .ConfigureAwait(false))!;
         var lost = new List<string>();
         for (var i = 0; i < verified.Length; i++)

@@ -39,7 +39,7 @@ internal sealed class Delivery(string streamName, object value, EventContext con
     /// <summary>Gets or sets a value indicating whether a transaction has acknowledged the event.</summary>
     public bool IsAcknowledged { get; set; }
 
-    protected override string Identity => $"{streamName}\n{context.EventId}\n{IsGivingUp}";
+    protected override string Identity => $"{streamName}\n{context.EventId}\n{IsGivingUp}\n{context.Epoch}";
 
     /// <summary>
     /// Returns true if a transaction in the event's partition may also acknowledge the event. This is safe only if the handler has returned

@@ -287,6 +287,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             DeliveryCount = entry.Count.Deliveries,
             Headers = StreamFields.HeadersOf(entry.Fields),
             Group = group.Options.Group,
+            Epoch = group.Epoch,
             Stream = group.Stream,
             EntryId = entry.Id,
         };
@@ -345,7 +346,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         try
         {
             return (bool)await group.EvaluateAsync(s_setCount, [group.Stream],
-                [group.Options.Group, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), count.Value]).ConfigureAwait(false);
+                [group.Name, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), count.Value]).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -364,9 +365,9 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             // Any other result means that there was nothing to move. The entry was acknowledged or trimmed, or a new primary has given its
             // id to another event.
             if ((long)await group.EvaluateAsync(s_deadLetter, [group.Stream, deadLetters],
-                [group.Options.Group, entry.Id, entry.EventIdIn(group.Stream), reason, entry.Count.Deliveries,
-                    traceId == default ? "" : traceId.ToString(), stackTrace[..Math.Min(stackTrace.Length, MaxStackTrace)]])
-                        .ConfigureAwait(false) == 1)
+                [group.Name, entry.Id, entry.EventIdIn(group.Stream), reason, entry.Count.Deliveries,
+                    traceId == default ? "" : traceId.ToString(), stackTrace[..Math.Min(stackTrace.Length, MaxStackTrace)],
+                    group.Options.Group]).ConfigureAwait(false) == 1)
             {
                 StreamMetrics.DeadLettered.Add(1, group.Tags);
                 group.Logger.LogError("Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}.",
@@ -411,7 +412,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     {
         try
         {
-            await group.EvaluateAsync(s_release, [group.Stream], [group.Options.Group, group.Consumer, 0, entry.Id])
+            await group.EvaluateAsync(s_release, [group.Stream], [group.Name, group.Consumer, 0, entry.Id])
                 .ConfigureAwait(false);
             return EntryOutcome.Postponed;
         }

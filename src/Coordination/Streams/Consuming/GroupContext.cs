@@ -14,6 +14,12 @@ internal sealed record GroupContext(
     /// <summary>Gets the key of the stream.</summary>
     public string Stream => Part.Key;
 
+    /// <inheritdoc cref="EventContext.Epoch"/>
+    public long Epoch { get; init; }
+
+    /// <inheritdoc cref="StreamKeys.NameOf"/>
+    public string Name => StreamKeys.NameOf(Options.Group, Epoch);
+
     /// <summary>Gets the fence that protects the partition from its former owners; null if the topic has no partitions.</summary>
     public PartitionFence? Fence { get; init; }
 

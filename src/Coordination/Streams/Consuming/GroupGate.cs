@@ -3,7 +3,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Runs a <see cref="StreamConsumer"/> while its group is not paused.</summary>
+/// <summary>Runs a <see cref="StreamConsumer"/> while its group is not paused, and replaces it after a restart.</summary>
 /// <remarks>
 /// A pause stops the consumer as a shutdown would. It therefore covers every source of entries: reads, retries and takeovers. Scheduled
 /// events are still appended, because other groups need them too.
@@ -14,6 +14,7 @@ internal sealed class GroupGate(GroupContext group, Func<GroupContext, EventProc
 
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(500);
+    private static readonly RedisValue[] s_fields = ["paused", "epoch"];
 
     private readonly WakeUps _wakeUps = new(group);
     private readonly string _key = StreamKeys.StateOf(group.Stream, group.Options.Group);
@@ -23,15 +24,16 @@ internal sealed class GroupGate(GroupContext group, Func<GroupContext, EventProc
         StreamMetrics.Begin(group.Tags);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         var sampling = group.RepeatAsync("measure its lag",
-            () => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, ending.Token), ending.Token, alsoInStandby: true);
+            () => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, ending.Token),
+            ending.Token, alsoInStandby: true);
         var background = Task.WhenAll(sampling, _wakeUps.RunAsync(ending.Token), new DueEvents(group, _wakeUps).RunAsync(ending.Token));
         try
         {
-            while (group.Fence is not { IsLost: true } && await WaitForChangeAsync(isOpen: false, stopping).ConfigureAwait(false))
+            while (group.Fence is not { IsLost: true } && await WaitForChangeAsync(null, stopping).ConfigureAwait(false) is { } epoch)
             {
                 using var closing = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-                var changed = WaitForChangeAsync(isOpen: true, closing.Token);
-                var consuming = new StreamConsumer(group, createProcessor(group), _wakeUps).RunAsync(closing.Token);
+                var (open, changed) = (group with { Epoch = epoch }, WaitForChangeAsync(epoch, closing.Token));
+                var consuming = new StreamConsumer(open, createProcessor(open), _wakeUps).RunAsync(closing.Token);
                 await Task.WhenAny(changed, consuming).ConfigureAwait(false);
                 await closing.CancelAsync().ConfigureAwait(false);
                 await Task.WhenAll(changed, consuming).ConfigureAwait(false);
@@ -46,8 +48,8 @@ internal sealed class GroupGate(GroupContext group, Func<GroupContext, EventProc
         }
     }
 
-    /// <summary>Waits until the gate must open or close. Returns false if the token was cancelled first.</summary>
-    private async Task<bool> WaitForChangeAsync(bool isOpen, CancellationToken cancellationToken)
+    /// <summary>Waits until another epoch must run, and returns it. Null stands for none: a pause, or a cancellation.</summary>
+    private async Task<long?> WaitForChangeAsync(long? running, CancellationToken cancellationToken)
     {
         while (!cancellationToken.IsCancellationRequested)
         {
@@ -55,15 +57,15 @@ internal sealed class GroupGate(GroupContext group, Func<GroupContext, EventProc
             try
             {
                 await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
-                var isPaused = (bool)await group.Deployment.RunAsync(
-                    _key, database => database.HashGetAsync(_key, "paused", CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-                        .ConfigureAwait(false);
+                var state = await group.Deployment.RunAsync(
+                    _key, database => database.HashGetAsync(_key, s_fields, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+                    .ConfigureAwait(false);
                 group.Clear(Work);
-                if (isPaused == isOpen)
+                if ((state[0].IsNull ? (long)state[1] : (long?)null) is var wanted && wanted != running)
                 {
-                    group.Logger.Log(isOpen ? LogLevel.Information : LogLevel.Debug, "Group {Group} of {Stream} is now {State}.",
-                        group.Options.Group, group.Stream, isPaused ? "paused" : "running");
-                    return true;
+                    group.Logger.Log(running is null ? LogLevel.Debug : LogLevel.Information, "Group {Group} of {Stream} was {Change}.",
+                        group.Options.Group, group.Stream, running is null ? "started" : wanted is null ? "paused" : "restarted");
+                    return wanted;
                 }
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
@@ -77,6 +79,6 @@ internal sealed class GroupGate(GroupContext group, Func<GroupContext, EventProc
             }
             await announced.WaitAsync(sleep, group.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-        return false;
+        return null;
     }
 }

@@ -83,13 +83,13 @@ internal sealed class GroupReader(
                 // After a full batch, more entries are probably waiting. StreamReadGroupAsync does not block, and its reply is cheaper to
                 // parse.
                 var reading = connection.Database.StreamReadGroupAsync(
-                    group.Stream, group.Options.Group, group.Consumer, ">", count);
+                    group.Stream, group.Name, group.Consumer, ">", count);
                 entries = StreamEntryReply.From(await reading.WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None)
                     .ConfigureAwait(false));
             }
             else
             {
-                var reply = await connection.Database.ExecuteAsync("XREADGROUP", "GROUP", group.Options.Group, group.Consumer,
+                var reply = await connection.Database.ExecuteAsync("XREADGROUP", "GROUP", group.Name, group.Consumer,
                     "COUNT", count, "BLOCK", (long)group.Options.BlockTimeout.TotalMilliseconds, "STREAMS", (RedisKey)group.Stream, ">")
                         .WaitAsync(stopping).ConfigureAwait(false);
                 // The reply is [[stream, entries]], or nil after the block timeout.
@@ -119,7 +119,7 @@ internal sealed class GroupReader(
             RedisResult reply;
             try
             {
-                reply = await group.EvaluateAsync(commands, s_readPartition, [group.Options.Group, group.Consumer, count])
+                reply = await group.EvaluateAsync(commands, s_readPartition, [group.Name, group.Consumer, count])
                     .WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None).ConfigureAwait(false);
             }
             catch (Exception e) when (e is not LeaseLostException)

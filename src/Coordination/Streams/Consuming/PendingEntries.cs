@@ -38,7 +38,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         while (await ListAsync(last, inFlight.CountToRead(ClaimBatch), stopping).ConfigureAwait(false) is [_, ..] ids)
         {
             // Claiming an entry that is in flight would count as another delivery.
-            await ClaimAsync(s_claim, () => [group.Options.Group, group.Consumer, group.Fence is not null, .. inFlight.Except(ids)],
+            await ClaimAsync(s_claim, () => [group.Name, group.Consumer, group.Fence is not null, .. inFlight.Except(ids)],
                 stopping).ConfigureAwait(false);
             last = ids[^1];
         }
@@ -55,13 +55,13 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         do
         {
             var reply = await ClaimAsync(s_reclaim,
-                () => [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, _cursor,
+                () => [group.Name, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, _cursor,
                     inFlight.CountToRead(ClaimBatch)], stopping).ConfigureAwait(false);
             _cursor = (string)reply[0]!;
         }
         while (_cursor != "0-0" && !stopping.IsCancellationRequested);
         await group.EvaluateAsync(s_forgetConsumers, [group.Stream],
-            [group.Options.Group, group.Consumer, (long)group.Options.ForgetConsumersAfter.TotalMilliseconds], stopping)
+            [group.Name, group.Consumer, (long)group.Options.ForgetConsumersAfter.TotalMilliseconds], stopping)
                 .ConfigureAwait(false);
     }
 
@@ -73,7 +73,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
             var now = group.Clock.GetTimestamp();
             var idle = Array.ConvertAll(batch, entry => Idle(entry, now));
             await group.EvaluateAsync(s_refresh, [group.Stream],
-                [group.Options.Group, group.Consumer,
+                [group.Name, group.Consumer,
                     .. batch.Zip(idle).SelectMany(e => new RedisValue[] { e.First.Id, (long)e.Second.TotalMilliseconds })],
                 cancellationToken).ConfigureAwait(false);
             for (var i = 0; i < batch.Length; i++)
@@ -97,7 +97,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         foreach (var batch in ids.Chunk(RefreshBatch))
         {
             await group.EvaluateAsync(s_releaseUnstarted, [group.Stream],
-                [group.Options.Group, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, .. batch], cancellationToken)
+                [group.Name, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, .. batch], cancellationToken)
                     .ConfigureAwait(false);
         }
     }
@@ -114,7 +114,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// <summary>Returns the ids of this consumer's pending entries or, in a partition, of all pending entries.</summary>
     private async Task<string[]> ListAsync(string after, int count, CancellationToken cancellationToken)
         => (string[])(await group.EvaluateAsync(s_list, [group.Stream],
-            group.Fence is null ? [group.Options.Group, after, count, group.Consumer] : [group.Options.Group, after, count],
+            group.Fence is null ? [group.Name, after, count, group.Consumer] : [group.Name, after, count],
             cancellationToken).ConfigureAwait(false))!;
 
     /// <summary>Runs <c>claim.lua</c> or <c>reclaim.lua</c>, dispatches the claimed entries, and returns the reply.</summary>

@@ -85,7 +85,7 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         try
         {
             reply = await group.EvaluateAsync(s_claim, [group.Stream],
-                [group.Options.Group, group.Consumer, false, .. due.Select(e => (RedisValue)e.Id)], stopping).ConfigureAwait(false);
+                [group.Name, group.Consumer, false, .. due.Select(e => (RedisValue)e.Id)], stopping).ConfigureAwait(false);
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {

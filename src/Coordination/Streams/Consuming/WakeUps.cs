@@ -14,7 +14,7 @@ internal sealed class WakeUps(GroupContext group)
     /// <summary>The message for a new scheduled event that is due before all others.</summary>
     public const string Schedule = "schedule";
 
-    /// <summary>The message for a group that was paused or resumed.</summary>
+    /// <summary>The message for a group that was paused, resumed or restarted.</summary>
     public const string State = "state";
 
     private const string Work = "subscribe";
