@@ -6,8 +6,7 @@ namespace AspireRedis.DistributedLock;
 /// <summary>Provides the locks of this library to code that uses the interfaces of the package DistributedLock.Core.</summary>
 /// <remarks>
 /// A lock has the same key in Redis as with the package DistributedLock.Redis, so services with either package exclude each other. This
-/// does not apply to reader-writer locks and semaphores. If a name is not valid for a lease, <see cref="LeaseName.From"/> replaces it. Safe
-/// for concurrent use.
+/// does not apply to reader-writer locks and semaphores. Safe for concurrent use.
 /// </remarks>
 /// <param name="leases">The provider of exclusive locks.</param>
 /// <param name="sharedLeases">The provider of reader-writer locks.</param>
@@ -27,30 +26,26 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
     /// <summary>Creates a semaphore. This does not acquire it.</summary>
     /// <param name="name">The name of the semaphore.</param>
     /// <param name="maxCount">
-    /// The maximum number of concurrent holders, from 1 to <see cref="SemaphoreProvider.MaxPermits"/>. All clients of a semaphore must use
-    /// the same number.
+    /// The maximum number of concurrent holders. With a higher number, the semaphore still admits only
+    /// <see cref="SemaphoreProvider.MaxPermits"/>. All clients of a semaphore must use the same number.
     /// </param>
-    /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxCount"/> is out of range.</exception>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxCount"/> is less than 1.</exception>
     public IDistributedSemaphore CreateSemaphore(string name, int maxCount)
-        => new LeaseLock(name, semaphores.WithPermits(maxCount), maxCount);
+        => new LeaseLock(name, semaphores.WithPermits(Math.Min(maxCount, SemaphoreProvider.MaxPermits)), maxCount);
 
     private sealed class LeaseLock(string name, ILeaseProvider leases, int maxCount) : IDistributedLock, IDistributedSemaphore
     {
-        private readonly string _resource = LeaseName.From(name);
-
-        public string Name => name;
+        public string Name { get; } = name ?? throw new ArgumentNullException(nameof(name));
 
         public int MaxCount => maxCount;
 
-        public async ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
+        public ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
             TimeSpan timeout = default, CancellationToken cancellationToken = default)
-            => await leases.TryAcquireAsync(_resource, Options(timeout), cancellationToken).ConfigureAwait(false) is { } lease
-                ? new Handle(lease) : null;
+            => ToHandleAsync(leases.TryAcquireAsync(Name, Options(timeout), cancellationToken));
 
-        public async ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
+        public ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
             TimeSpan? timeout = null, CancellationToken cancellationToken = default)
-            => new Handle(await leases.AcquireAsync(_resource, Options(timeout ?? Timeout.InfiniteTimeSpan), cancellationToken)
-                .ConfigureAwait(false));
+            => ToHandleAsync(leases.AcquireAsync(Name, Options(timeout ?? Timeout.InfiniteTimeSpan), cancellationToken)!)!;
 
         public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default)
             => TryAcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
@@ -58,7 +53,15 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
         public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default)
             => AcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
 
-        private static LeaseOptions Options(TimeSpan timeout) => new() { WaitTimeout = timeout, UseNameAsKey = true };
+        // DistributedLock accepts this range, and throws at the call instead of in the task.
+        private static LeaseOptions Options(TimeSpan timeout)
+            => timeout == Timeout.InfiniteTimeSpan || (timeout >= TimeSpan.Zero && timeout <= TimeSpan.FromMilliseconds(int.MaxValue))
+                ? new() { WaitTimeout = timeout, UseNameAsKey = true }
+                : throw new ArgumentOutOfRangeException(
+                    nameof(timeout), timeout, "The timeout must be between zero and int.MaxValue ms, or Timeout.InfiniteTimeSpan.");
+
+        private static async ValueTask<IDistributedSynchronizationHandle?> ToHandleAsync(Task<ILease?> acquiring)
+            => await acquiring.ConfigureAwait(false) is { } lease ? new Handle(lease) : null;
     }
 
     private sealed class LeaseReaderWriterLock(LeaseLock read, LeaseLock write) : IDistributedReaderWriterLock

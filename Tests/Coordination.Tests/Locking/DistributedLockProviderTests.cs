@@ -1,6 +1,7 @@
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.DistributedLock;
 using AspireRedis.Testing;
+using Medallion.Threading;
 using Medallion.Threading.Redis;
 using Microsoft.Extensions.Time.Testing;
 
@@ -35,7 +36,7 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
         var handle = mine.TryAcquire()!;
         var lost = handle.HandleLostToken;
         Assert.False(lost.IsCancellationRequested);
-        await second.Database.KeyDeleteAsync(LeaseName.From(name));
+        await second.Database.KeyDeleteAsync(name);
         clock.Advance(TimeSpan.FromSeconds(10));
         await Eventually.TrueAsync(() => lost.IsCancellationRequested, "the handle reports the loss");
         handle.Dispose();
@@ -43,12 +44,18 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
         Assert.Throws<ObjectDisposedException>(() => handle.HandleLostToken);
     }
 
-    [Fact]
-    public async Task Lock_excludes_holders_that_use_DistributedLock_Redis()
+    [Theory]
+    [InlineData("dl:rollout", 1)]
+    [InlineData("", 1)]
+    [InlineData(" ", 1)]
+    [InlineData("dl:{7}:queue", 1)]
+    [InlineData("long", 1000)]
+    public async Task Lock_excludes_holders_that_use_DistributedLock_Redis(string text, int repetitions)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var before = new RedisDistributedSynchronizationProvider(client.Database).CreateLock("dl:rollout");
-        var after = ProviderOf(client).CreateLock("dl:rollout");
+        var name = string.Concat(Enumerable.Repeat(text, repetitions));
+        var before = new RedisDistributedSynchronizationProvider(client.Database).CreateLock(name);
+        var after = ProviderOf(client).CreateLock(name);
 
         await using (await before.AcquireAsync())
         {
@@ -59,6 +66,62 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
             Assert.Null(await before.TryAcquireAsync());
         }
         await using var last = await before.AcquireAsync();
+    }
+
+    [Fact]
+    public async Task Waiter_gets_a_lock_that_DistributedLock_Redis_has_released_before_any_TTL_ends()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        var held = await new RedisDistributedLock("dl:{prompt}", client.Database, lease => lease.Expiry(TimeSpan.FromHours(1))).AcquireAsync();
+        var waiting = ProviderOf(client).CreateLock("dl:{prompt}").AcquireAsync().AsTask();
+        await client.UntilQueuedAsync("dl:{prompt}", 1);
+
+        await held.DisposeAsync();
+
+        // The clock stays below the waiter's own TTL of 10 s, after which any waiter tries again.
+        var end = clock.GetUtcNow().AddSeconds(4);
+        await Eventually.TrueAsync(() =>
+        {
+            clock.Advance(clock.GetUtcNow() < end ? s_short : TimeSpan.Zero);
+            return waiting.IsCompleted;
+        }, "the waiter has the lock");
+        await (await waiting).DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Timeouts_have_the_range_of_DistributedLock_and_are_checked_at_the_call()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (ours, theirs) = (ProviderOf(client).CreateLock("dl:{range}"), new RedisDistributedLock("dl:{range}", client.Database));
+
+        foreach (var mutex in new IDistributedLock[] { theirs, ours })
+        {
+            foreach (var timeout in new[] { TimeSpan.FromSeconds(-2), TimeSpan.FromMilliseconds(int.MaxValue + 1L) })
+            {
+                Assert.Throws<ArgumentOutOfRangeException>(() => { _ = mutex.AcquireAsync(timeout).AsTask(); });
+                Assert.Throws<ArgumentOutOfRangeException>(() => { _ = mutex.TryAcquireAsync(timeout).AsTask(); });
+            }
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => mutex.TryAcquireAsync(default, new(canceled: true)).AsTask());
+        }
+        var held = await ours.AcquireAsync(TimeSpan.FromDays(2));
+        var waiting = ours.AcquireAsync(TimeSpan.FromMilliseconds(int.MaxValue)).AsTask();
+        await client.UntilQueuedAsync("dl:{range}", 1);
+        await held.DisposeAsync();
+        await (await waiting).DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Semaphore_accepts_any_number_of_permits()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var semaphore = ProviderOf(client).CreateSemaphore("", int.MaxValue);
+
+        await using var first = await semaphore.AcquireAsync();
+        await using var second = await semaphore.TryAcquireAsync();
+
+        Assert.NotNull(second);
+        Assert.Equal(int.MaxValue, semaphore.MaxCount);
     }
 
     [Fact]

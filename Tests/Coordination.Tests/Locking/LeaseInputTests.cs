@@ -29,7 +29,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
         { "x", new() { HandoffTimeout = TimeSpan.FromMinutes(2) }, "LeaseOptions.HandoffTimeout" },
         { "x", new() { Durability = (Durability)7 }, "LeaseOptions.Durability" },
         { "x", new() { WaitTimeout = TimeSpan.FromTicks(-1) }, "LeaseOptions.WaitTimeout" },
-        { "x", new() { WaitTimeout = TimeSpan.FromHours(25) }, "LeaseOptions.WaitTimeout" },
+        { "x", new() { WaitTimeout = TimeSpan.FromDays(31) }, "LeaseOptions.WaitTimeout" },
     };
 
     [Theory]

@@ -21,7 +21,9 @@ internal readonly struct LeaseKeys
     {
         _resource = resource;
         var tagged = HashTag.IndexIn(resource) >= 0;
-        _stem = tagged ? resource : resource.Contains('}', StringComparison.Ordinal) ? HashTag.Of(resource) + resource : $"{{{resource}}}";
+        _stem = tagged ? resource
+            : resource.Length == 0 || resource.Contains('}', StringComparison.Ordinal) ? HashTag.Of(resource) + resource
+            : $"{{{resource}}}";
         // "a" and "{a}" are both valid keys. The trailing colon keeps their other keys distinct.
         _end = tagged && resource[0] == '{' && resource[^1] == '}' ? ":" : "";
     }
@@ -49,11 +51,11 @@ internal readonly struct LeaseKeys
     public static bool IsFence(string key) => HashTag.IndexIn(key) >= 0 && (key.EndsWith(":fence", StringComparison.Ordinal)
         || key.EndsWith("}:fence:", StringComparison.Ordinal));
 
-    /// <exception cref="ArgumentException">The name is empty, too long or reserved.</exception>
-    public static void Validate(string resource)
+    /// <exception cref="ArgumentException">The name is empty, too long or reserved, and is not the key of another library.</exception>
+    public static void Validate(string resource, LeaseOptions? options = null)
     {
         ArgumentNullException.ThrowIfNull(resource);
-        if (FindFault(resource) is { } fault)
+        if (options is not { UseNameAsKey: true } && FindFault(resource) is { } fault)
         {
             throw new ArgumentException($"{fault} Use {nameof(LeaseName)}.{nameof(LeaseName.From)} to create a valid name from any text.",
                 nameof(resource));

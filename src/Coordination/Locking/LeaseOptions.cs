@@ -32,7 +32,7 @@ public sealed record LeaseOptions
     internal TimeSpan RenewalInterval => Ttl / 3;
 
     /// <summary>
-    /// Gets or sets the maximum time to wait if the lease is held, up to one day. Use zero to try only once, or
+    /// Gets or sets the maximum time to wait if the lease is held, up to 30 days. Use zero to try only once, or
     /// <see cref="Timeout.InfiniteTimeSpan"/> to wait indefinitely. With null, the default, <c>TryAcquireAsync</c> tries once and
     /// <c>AcquireAsync</c> waits for up to 10 s.
     /// </summary>
@@ -83,7 +83,8 @@ public sealed record LeaseOptions
     /// without a hash tag gets the suffix <c>:{default}</c>, which puts the lease into the default partition.
     /// </summary>
     /// <remarks>
-    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same value.
+    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same value. Any
+    /// text is then a valid name. While another library holds the lock, waiters poll it every 100 to 300 ms.
     /// </remarks>
     public bool UseNameAsKey { get; set; }
 
@@ -109,9 +110,9 @@ public sealed record LeaseOptions
             throw Invalid(nameof(Ttl), Ttl, $"must be between 100 ms and {MaxTtl}");
         }
         if (WaitTimeout is { } timeout && timeout != Timeout.InfiniteTimeSpan
-            && (timeout < TimeSpan.Zero || timeout > TimeSpan.FromDays(1)))
+            && (timeout < TimeSpan.Zero || timeout > TimeSpan.FromDays(30)))
         {
-            throw Invalid(nameof(WaitTimeout), timeout, "must be between zero and a day, or Timeout.InfiniteTimeSpan");
+            throw Invalid(nameof(WaitTimeout), timeout, "must be between zero and 30 days, or Timeout.InfiniteTimeSpan");
         }
 
         static ArgumentOutOfRangeException Invalid(string option, object value, string rule)

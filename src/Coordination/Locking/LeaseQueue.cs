@@ -30,6 +30,9 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private static readonly TimeSpan s_stagger = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan s_releaseRetryInterval = TimeSpan.FromMilliseconds(100);
 
+    // Other libraries send no message when they release a lock.
+    private static readonly TimeSpan s_foreignPollInterval = TimeSpan.FromMilliseconds(100);
+
     // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to reply.
     private static readonly TimeSpan s_replyTimeout = RedisPrimary.RetryTimeout;
 
@@ -66,7 +69,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         // Copies the options, because the lease reads them for as long as it is held.
         options = options is null ? LeaseOptions.Default : options with { };
         options.Validate();
-        LeaseKeys.Validate(resource);
+        LeaseKeys.Validate(resource, options);
         ThrowIfNoWriter(options.Durability);
         ThrowIfDisposed();
         return LeaseTelemetry.IsEnabled
@@ -202,7 +205,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     // In case the message is lost, try again when the current lease expires. Wait no longer than this call's own TTL,
                     // because the next holder's lease may be shorter. Waiters at the back can try later: any attempt makes Redis hand a
                     // free lease to the first waiter.
-                    sleep = Min(reply.ExpiresIn, options.Ttl) + (s_stagger * Math.Min(reply.QueuePosition, MaxStagger));
+                    sleep = Min(reply.ExpiresIn, IsForeign(reply.Holder, options) ? s_foreignPollInterval : options.Ttl)
+                        + (s_stagger * Math.Min(reply.QueuePosition, MaxStagger));
                 }
                 catch (RedisOutcomeUnknownException e) when (isWaiting && e.InnerException is TimeoutException && Left() <= TimeSpan.Zero)
                 {
@@ -524,6 +528,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             }
         }
     }
+
+    /// <summary>Returns true if the holder does not come from <see cref="NewOwner"/>, and so belongs to another library.</summary>
+    private bool IsForeign(string? holder, LeaseOptions options) => options.UseNameAsKey && _script.IsExclusive
+        && !(holder is { Length: > 33 } && holder[32] == '.' && Guid.TryParseExact(holder.AsSpan(0, 32), "N", out _));
 
     private LeaseWaiter? Find(string? owner) => owner is not null && _waiters.TryGetValue(owner, out var waiter) ? waiter : null;
 

@@ -87,7 +87,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
                 $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Ttl)} must not exceed {nameof(RedlockOptions)}.{nameof(RedlockOptions.MaxTtl)}"
                 + $" ({_options.MaxTtl}), the time for which a restarted node does not vote.");
         }
-        LeaseKeys.Validate(resource);
+        LeaseKeys.Validate(resource, options);
         var request = new Request(resource, $"{_id}.{Interlocked.Increment(ref _lastOwner):x}", options);
         return _telemetry.AcquireAsync(resource, _clock, activity => AcquireAsync(request, activity, cancellationToken));
     }
