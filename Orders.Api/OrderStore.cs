@@ -80,14 +80,14 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     }, cancellationToken);
 
     /// <summary>Deletes the orders whose retention period is over.</summary>
-    public async Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken)
+    public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
     {
         while ((await store.ListAsync<Order>(ByDeletion, cancellationToken: cancellationToken)).Items
-            .Where(item => item.Value.DeleteAt <= occurrence).ToList() is { Count: > 0 } due)
+            .Where(item => item.Value.DeleteAt <= context.Occurrence).ToList() is { Count: > 0 } due)
         {
             await Task.WhenAll(due.Select(item => store.TransactAsync(async tx =>
             {
-                if (await tx.GetAsync<Order>(item.Key) is { } order && order.DeleteAt <= occurrence)
+                if (await tx.GetAsync<Order>(item.Key) is { } order && order.DeleteAt <= context.Occurrence)
                 {
                     Erase(tx, order);
                     tx.Delete<Order>(item.Key);

@@ -15,10 +15,9 @@ public sealed partial class LayerTests
         ["src/Coordination"] =
         [
             "Diagnostics < Failover < Scripts < Durability < Locking < Partitioning < Deduplication < Streams",
-            "Locking < RateLimiting < Streams",
-            "Streams < PubSub < Transactions",
+            "Streams < PubSub < Transactions < Jobs",
             "Locking < Commands",
-            "Locking < Jobs",
+            "Locking < RateLimiting < Streams",
             "Durability < Monitoring",
             "Failover < Switchover",
         ],

@@ -144,7 +144,7 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
         await _shop.AssertConfirmedAndMailedOnceAsync(orderIds);
         await _shop.WaitUntilSettledAsync();
 
-        await _shop.OrdersInstance.Get<OrderStore>().RunAsync(DateTimeOffset.UtcNow.AddDays(401), default);
+        await _shop.OrdersInstance.Get<OrderStore>().RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow.AddDays(401)), default);
 
         foreach (var orderId in orderIds)
         {

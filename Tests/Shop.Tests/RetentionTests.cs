@@ -45,7 +45,8 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
 
         Assert.Equal(HttpStatusCode.NoContent, requested.StatusCode);
         await Eventually.HoldsAsync(async () => Assert.True(
-            await _shop.Orders.GetFromJsonAsync<RecurringJobStatus[]>("/jobs") is [{ LastRun: { Duration: not null, Error: null } }]),
+            await _shop.Orders.GetFromJsonAsync<RecurringJobStatus[]>("/jobs")
+                is [{ History: [{ Outcome: RecurringJobOutcome.Succeeded }, ..] }]),
             "the job has run");
     }
 
@@ -117,7 +118,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
         {
             var sizes = new Dictionary<string, (long, TimeSpan?)>();
             // Receipts, locks and jobs do not belong to an order.
-            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, "^commit:|lock:|job:")))
+            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, "^commit:|lock:|job[:-]")))
             {
                 sizes[key] = ((long?)await _shop.Database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0") ?? 0,
                     await _shop.Database.KeyTimeToLiveAsync(key));
@@ -136,7 +137,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     private Task DeleteOldOrdersAsync(TimeSpan later)
-        => _shop.OrdersInstance.Get<OrderStore>().RunAsync(DateTimeOffset.UtcNow + later, default);
+        => _shop.OrdersInstance.Get<OrderStore>().RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow + later), default);
 
     private async Task<string> PlaceAsync(OrderRequest request, bool isPaid, string? key = null)
     {

@@ -33,8 +33,9 @@ public static class RedisClientBuilderExtensions
     /// </item>
     /// <item><c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>.</item>
     /// <item><c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.</item>
+    /// <item><c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck.</item>
     /// </list>
-    /// <para>In a standby region (package AspireRedis.Regions), all three are healthy.</para>
+    /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
     /// <para>
     /// The configuration overrides options that are set in code: the section <c>Redis</c> for <see cref="RedisCoordinationOptions"/>, and
     /// <c>Consumer</c> and <c>Consumer:GROUP</c> for <see cref="ConsumerGroupOptions"/>.
@@ -85,6 +86,7 @@ public static class RedisClientBuilderExtensions
         Add("redis", null, services => services.GetRequiredService<RedisDeployment>().IsCluster
             ? Create<ClusterHealthCheck>(services) : Create<RedisHealthCheck>(services));
         Add("consumers", HealthStatus.Degraded, Create<ConsumerHealthCheck>);
+        Add("jobs", HealthStatus.Degraded, Create<JobHealthCheck>);
         Add("redis-server", HealthStatus.Degraded, Create<ServerHealthCheck>);
         return redis;
 

@@ -70,7 +70,11 @@ public sealed class RedisAccessRules
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
-    public RedisAccessRules Jobs(params string[] names) => Locks([.. names.SelectMany(name => new[] { $"job:{name}", $"leader:{name}" })]);
+    public RedisAccessRules Jobs(params string[] names)
+        => With($"{Strings} {SortedSets}", names, name => [
+            $"~recurring-job-*:{{default}}:{name}*", $"~index:recurring-job-*:{{default}}:{name}:*",
+            "~recurring-job-state:partitions", "~recurring-job-declaration:partitions"])
+            .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })]);
 
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>
     public RedisAccessRules RateLimits() => Locks("ratelimit:");

@@ -1,6 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination.Streams.Consuming;
-using Cronos;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
@@ -117,8 +116,13 @@ public sealed class RedisCoordinationBuilder
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
         var options = new LeaseOptions();
         configure?.Invoke(options);
-        Services.TryAddScoped<TService>();
-        return AddUnderLease($"leader:{name}", options, provider => provider.GetRequiredService<TService>());
+        options.Validate();
+        var (key, lease) = (Key, $"leader:{name}");
+        LeaseKeys.Validate(lease);
+        Reserve(lease).TryAddScoped<TService>();
+        Services.AddSingleton<IHostedService>(provider => ActivatorUtilities.CreateInstance<LeaderService>(
+            provider.Deployment(key), lease, options, (IServiceProvider scope) => scope.Deployment(key).GetRequiredService<TService>()));
+        return this;
     }
 
     /// <summary>
@@ -126,45 +130,44 @@ public sealed class RedisCoordinationBuilder
     /// earlier one is still running.
     /// </summary>
     /// <typeparam name="TJob">The job. Each run creates a new object in its own scope.</typeparam>
-    /// <param name="name">The name of the job, which must be the same on all instances. The lease is named <c>job:NAME</c>.</param>
+    /// <param name="name">
+    /// The name of the job, without colons and braces. It must be the same on all instances, and unique among all services.
+    /// </param>
     /// <param name="cron">
-    /// A cron expression with five fields, or with six fields if it starts with the seconds. See https://github.com/HangfireIO/Cronos.
+    /// A cron expression with five fields, or with six fields if it starts with the seconds. See https://github.com/HangfireIO/Cronos. Pass
+    /// null if the job runs only with the arguments and schedules of <see cref="IRecurringJobs.SetAsync"/>.
     /// </param>
     /// <param name="configure">Configures the job, for example its time zone; null for the defaults.</param>
-    /// <exception cref="ArgumentException">The name is empty or already used by another job, or an option is out of range.</exception>
+    /// <exception cref="ArgumentException">The name is invalid or already used by another job, or an option is out of range.</exception>
     /// <exception cref="FormatException">The cron expression is invalid.</exception>
     public RedisCoordinationBuilder AddRecurringJob<[DynamicallyAccessedMembers(Constructors)] TJob>(
-        string name, string cron, Action<RecurringJobOptions>? configure = null)
+        string name, string? cron, Action<RecurringJobOptions>? configure = null)
         where TJob : class, IRecurringJob
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        ArgumentException.ThrowIfNullOrWhiteSpace(cron);
+        if (name.Length > 100 || name.AsSpan().ContainsAny(":{}"))
+        {
+            throw new ArgumentException($"The job name '{name}' must have at most 100 characters, and no colon or brace.", nameof(name));
+        }
         var options = new RecurringJobOptions();
         configure?.Invoke(options);
         options.Validate();
-        var hasSeconds = cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries).Length == 6;
-        var schedule = new RecurringJobSchedule(
-            name, CronExpression.Parse(cron, hasSeconds ? CronFormat.IncludeSeconds : CronFormat.Standard), options);
-        Services.AddKeyedSingleton(Key, schedule).TryAddScoped<TJob>();
-        return AddUnderLease(
-            schedule.Lease, options.Lease, provider => ActivatorUtilities.CreateInstance<RecurringJobService<TJob>>(provider, schedule));
+        _ = cron is null ? null : new CronSchedule(cron, options.TimeZone.Id, name);
+        Reserve($"job:{name}").AddKeyedSingleton(Key, new JobDefinition(name, typeof(TJob), cron, options)).TryAddScoped<TJob>();
+        return this;
     }
 
-    private RedisCoordinationBuilder AddUnderLease(string lease, LeaseOptions options, Func<IServiceProvider, BackgroundService> create)
+    /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>
+    private IServiceCollection Reserve(string name)
     {
-        LeaseKeys.Validate(lease);
-        options.Validate();
-        var (key, name) = (Key, new LeaderServiceName(ConnectionName, lease));
-        if (Services.Any(service => service.ServiceType == typeof(LeaderServiceName) && name.Equals(service.ImplementationInstance)))
+        var reserved = new ReservedName(ConnectionName, name);
+        if (Services.Any(service => service.ServiceType == typeof(ReservedName) && reserved.Equals(service.ImplementationInstance)))
         {
-            throw new ArgumentException(
-                $"A service with the lease '{lease}' is already registered. Only one of them would run. Use another name.", nameof(lease));
+            throw new ArgumentException($"'{name}' is already registered. Only one of them would run. Use another name.", nameof(name));
         }
-        Services.AddSingleton(name).TryAddScoped<ScopedLease>();
+        Services.AddSingleton(reserved).TryAddScoped<ScopedLease>();
         Services.TryAddScoped<ILease>(provider => provider.GetRequiredService<ScopedLease>());
-        Services.AddSingleton<IHostedService>(provider => ActivatorUtilities.CreateInstance<LeaderService>(
-            provider.Deployment(key), lease, options, (IServiceProvider scope) => create(scope.Deployment(key))));
-        return this;
+        return Services;
     }
 
     private RedisCoordinationBuilder ConfigureType<TOptions>(
@@ -179,6 +182,5 @@ public sealed class RedisCoordinationBuilder
         });
     }
 
-    /// <summary>Marks the name of a lease as used by a leader service or a recurring job.</summary>
-    private sealed record LeaderServiceName(string ConnectionName, string Lease);
+    private sealed record ReservedName(string ConnectionName, string Name);
 }

@@ -42,12 +42,15 @@ public sealed class RedisCoordinationOptions
     {
         OptionRange.CheckDefined(Durability);
         OptionRange.Check(StreamRetentionPeriod, TimeSpan.Zero, TimeSpan.MaxValue);
-        if (JsonSerializer.IsReflectionEnabledByDefault && !SerializerOptions.IsReadOnly)
+        if (!JsonSerializer.IsReflectionEnabledByDefault && !SerializerOptions.IsReadOnly)
+        {
+            SerializerOptions.TypeInfoResolverChain.Add(JobJson.Default);
+        }
+        else if (!SerializerOptions.IsReadOnly)
         {
             SerializerOptions.TypeInfoResolverChain.Add(new DefaultJsonTypeInfoResolver());
             SerializerOptions.Converters.Add(new EnumNames());
         }
-        SerializerOptions.TypeInfoResolver ??= JsonTypeInfoResolver.Combine();
         SerializerOptions.MakeReadOnly();
     }
 

@@ -67,6 +67,11 @@ public static class RedisCoordinationServiceCollectionExtensions
         Add<IDeploymentInspector>(Create<DeploymentInspector>);
         Add<IRateLimiters>(Create<RedisRateLimiters>);
         Add<IRecurringJobs>(Create<RecurringJobs>);
+        Add<IJobClock>(Create<RedisJobClock>);
+        Add(Create<JobStore>);
+        Add(Create<JobAlarms>);
+        Add(Create<JobRunner>);
+        Add(services => new JobService(services, services.GetRequiredService<JobStore>(), services.GetRequiredService<TimeProvider>()));
         Add<IConsumerGroups>(Create<RedisConsumerGroups>);
         Add<IDeadLetters>(Create<RedisDeadLetters>);
         Add(Create<DurableWriter>);
@@ -87,6 +92,8 @@ public static class RedisCoordinationServiceCollectionExtensions
         Host(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
         Host(services => ActivatorUtilities.CreateInstance<ServerRequirements>(
             services, Options(services).Durability ?? Durability.Memory));
+        // Services stop in reverse order. The jobs come last, because their runs may continue for a while.
+        Host(services => services.GetRequiredService<JobService>());
         Host(services => services.GetRequiredService<ConsumerGroupService>());
         Host(Create<StreamMaintenance>);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());

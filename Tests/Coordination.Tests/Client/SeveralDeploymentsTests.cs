@@ -35,12 +35,15 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
         await services.GetRequiredKeyedService<IEventPublisher>("my-reports").PublishAsync(new Numbered(7));
         await Eventually.TrueAsync(() => services.GetRequiredService<Recorder>().Numbers.Contains(7), "the event is consumed");
         var jobs = services.GetRequiredKeyedService<IRecurringJobs>("my-reports");
-        await Eventually.TrueAsync(async () => await jobs.ListAsync() is [{ LastRun: not null }], "the job runs");
+        await Eventually.TrueAsync(async () => await jobs.ListAsync() is [{ History: [_, ..] }], "the job runs");
         Assert.Empty(await services.GetRequiredService<IRecurringJobs>().ListAsync());
-        Assert.False(await first.Database.KeyExistsAsync("job:several:{default}"));
+        Assert.True(await second.Database.KeyExistsAsync("recurring-job-state:{default}:several"));
+        Assert.False(await first.Database.KeyExistsAsync("recurring-job-state:{default}:several"));
 
         var health = services.GetRequiredService<HealthCheckService>();
-        Assert.Equal(["consumers", "consumers:my-reports", "redis", "redis-server", "redis-server:my-reports", "redis:my-reports"],
+        Assert.Equal(
+            ["consumers", "consumers:my-reports", "jobs", "jobs:my-reports", "redis", "redis-server", "redis-server:my-reports",
+                "redis:my-reports"],
             (await health.CheckHealthAsync()).Entries.Keys.Order(StringComparer.Ordinal));
         await own.Server.StopAsync();
         await Eventually.HoldsAsync(async () =>
@@ -75,7 +78,7 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     {
         public ConcurrentQueue<int> Numbers { get; } = new();
 
-        public Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken) => Task.CompletedTask;
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => Task.CompletedTask;
 
         public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
         {

@@ -80,7 +80,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Service_that_ignores_its_cancellation_is_logged()
+    public async Task Service_that_ignores_its_cancellation_is_logged_and_degrades_health()
     {
         using var lines = new LogLines();
         var end = new TaskCompletionSource();
@@ -99,12 +99,30 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
                 clock.Advance(TimeSpan.FromSeconds(1));
                 return lines.Lines.Any(line => line.Level == LogLevel.Error && line.Text.Contains("endless", StringComparison.Ordinal));
             }, "the service is logged", TimeSpan.FromSeconds(20));
+            Assert.True(await instance.IsDegradedAsync());
         }
         finally
         {
             end.SetResult();
             await stopping;
         }
+    }
+
+    [Fact]
+    public async Task Service_that_ends_its_work_in_StopAsync_is_stopped_when_the_lease_is_lost()
+    {
+        var log = new Log();
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var instance = await Instance.StartAsync(redis.ConnectionString,
+            app => app.AddLeaderService<Listener>("listener", lease => lease.Ttl = s_hour).Services.AddSingleton(log), clock, clock);
+        await Eventually.TrueAsync(() => log.Running == 1, "the service is running");
+
+        await instance.Client.Database.KeyDeleteAsync("leader:listener:{default}");
+        clock.Advance(s_hour / 2);
+
+        await Eventually.TrueAsync(() => log.Starts.Count == 2, "the service is running again");
+        await instance.DisposeAsync();
+        Assert.Equal((1, 0), (log.MaxRunning, log.Running));
     }
 
     [Fact]
@@ -152,6 +170,19 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
                 Ends.Enqueue(Stopwatch.GetTimestamp());
             }
         }
+    }
+
+    private sealed class Listener(Log log, ILease lease) : BackgroundService
+    {
+        private readonly CancellationTokenSource _closed = new();
+
+        public override async Task StopAsync(CancellationToken cancellationToken)
+        {
+            await _closed.CancelAsync();
+            await base.StopAsync(cancellationToken);
+        }
+
+        protected override Task ExecuteAsync(CancellationToken stoppingToken) => log.RunAsync(lease, _closed.Token);
     }
 
     private sealed class Service(Log log, ILease lease) : BackgroundService

@@ -32,6 +32,14 @@ internal static class ScheduleSnippets
         #endregion
     }
 
+    public static async Task SetJobAsync(IRecurringJobs jobs, string tenantId, TimeZoneInfo timeZone)
+    {
+        #region set-job
+        await jobs.SetAsync("tenant-report", argument: tenantId, "H 2 * * *", timeZone);
+        await jobs.RemoveAsync("tenant-report", tenantId);
+        #endregion
+    }
+
     public static void MapJobs(WebApplication app)
     {
         #region map-jobs
@@ -70,8 +78,8 @@ internal static class ScheduleSnippets
     #region job
     internal sealed class NightlyReport(IReports reports) : IRecurringJob
     {
-        public Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken)
-            => reports.SendAsync(DateOnly.FromDateTime(occurrence.Date), cancellationToken);
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+            => reports.SendAsync(DateOnly.FromDateTime(context.Occurrence.Date), cancellationToken);
     }
     #endregion
 }

@@ -8,7 +8,7 @@ namespace AspireRedis.Puppet.Jobs;
 internal static class JobCommand
 {
     /// <summary>
-    /// Runs a job each second. Each run appends its occurrence and its fencing token to the list <c>runs</c> in Redis. Arguments:
+    /// Runs a job each second. Each run appends its occurrence and its process id to the list <c>runs</c> in Redis. Arguments:
     /// <c>CONNECTION SECONDS</c>, where the clock of the instance is ahead by this number of seconds.
     /// </summary>
     public static Task RunAsync(string[] arguments)
@@ -20,11 +20,11 @@ internal static class JobCommand
             .Services.AddSingleton<TimeProvider>(new SkewedClock(ahead)));
     }
 
-    private sealed class Job(RedisDeployment deployment, ILease lease) : IRecurringJob
+    private sealed class Job(RedisDeployment deployment) : IRecurringJob
     {
-        public Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken)
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
             => deployment.RunAsync("runs", database => database.ListRightPushAsync(
-                "runs", string.Create(CultureInfo.InvariantCulture, $"{occurrence.ToUnixTimeSeconds()} {lease.FencingToken}")),
+                "runs", string.Create(CultureInfo.InvariantCulture, $"{context.Occurrence.ToUnixTimeSeconds()} {Environment.ProcessId}")),
                 repeatable: false, cancellationToken);
     }
 }

@@ -8,10 +8,17 @@ namespace AspireRedis.Coordination;
 public interface IRecurringJob
 {
     /// <summary>Runs the job for one occurrence.</summary>
-    /// <param name="occurrence">The scheduled time, in the time zone of the job. It is the same in each attempt.</param>
+    /// <param name="context">The occurrence and the argument.</param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It is cancelled when the host stops, the lease is lost, or the attempt exceeds
-    /// <see cref="RecurringJobOptions.TimeLimit"/>.
+    /// The token to monitor for cancellation requests. It is cancelled by an operator, by the loss of the lease, and after
+    /// <see cref="RecurringJobOptions.TimeLimit"/> or <see cref="RecurringJobOptions.ShutdownTimeout"/>. From then on, the run cannot
+    /// succeed, even if the method returns normally.
     /// </param>
-    Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken);
+    Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken);
 }
+
+/// <summary>Identifies an occurrence of a recurring job. It is the same in each attempt, so it can serve as an idempotency key.</summary>
+/// <param name="Name">The name of the job.</param>
+/// <param name="Argument">The argument of <see cref="IRecurringJobs.SetAsync"/>; null for the schedule of <c>AddRecurringJob</c>.</param>
+/// <param name="Occurrence">The scheduled time, or the time at which an operator requested the run, in the time zone of the job.</param>
+public sealed record RecurringJobContext(string Name, string? Argument, DateTimeOffset Occurrence);

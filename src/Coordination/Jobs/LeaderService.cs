@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -16,14 +17,15 @@ namespace AspireRedis.Coordination;
 /// <param name="scopes">The factory for the scopes.</param>
 /// <param name="deployment">The deployment that holds the lease.</param>
 /// <param name="leases">The provider that acquires the lease.</param>
+/// <param name="alarms">The alarms, for a service that does not stop.</param>
 /// <param name="clock">The clock for pauses.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaderService(
     string name, LeaseOptions options, Func<IServiceProvider, BackgroundService> create, IServiceScopeFactory scopes,
-    RedisDeployment deployment, ILeaseProvider leases, TimeProvider clock, ILogger<LeaderService> logger) : BackgroundService
+    RedisDeployment deployment, ILeaseProvider leases, JobAlarms alarms, TimeProvider clock, ILogger<LeaderService> logger)
+    : BackgroundService
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_maxEnding = TimeSpan.FromSeconds(10);
 
     private readonly LeaseOptions _options = options with { AutoRenew = true, WaitTimeout = TimeSpan.FromHours(1) };
 
@@ -54,23 +56,6 @@ internal sealed class LeaderService(
         }
     }
 
-    /// <summary>
-    /// Waits until work ends, or until 10 s after its cancellation. If the work still runs then, logs an error. Otherwise, nothing would
-    /// show why the next run does not start.
-    /// </summary>
-    public static async Task LogIfEndlessAsync(
-        Task work, string name, TimeProvider clock, ILogger logger, CancellationToken cancellation)
-    {
-        await work.WaitAsync(cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await work.WaitAsync(s_maxEnding, clock, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!work.IsCompleted)
-        {
-            logger.LogError(
-                "{Name} was cancelled {Seconds} s ago but still runs, which delays the next run. Check that the code observes its "
-                + "cancellation token.", name, s_maxEnding.TotalSeconds);
-        }
-    }
-
     private async Task RunAsync(ILease lease, CancellationToken stopping)
     {
         var scope = ScopedLease.CreateScope(scopes, lease);
@@ -81,9 +66,7 @@ internal sealed class LeaderService(
         await service.StartAsync(ending.Token).ConfigureAwait(false);
         try
         {
-            await LogIfEndlessAsync(service.ExecuteTask!, $"The service of the lease {name}", clock, logger, ending.Token)
-                .ConfigureAwait(false);
-            await service.ExecuteTask!.ConfigureAwait(false);
+            await service.ExecuteTask!.WaitAsync(ending.Token).ConfigureAwait(false);
             // The service has finished. Keep the lease, because another instance that acquired it would repeat the work.
             await Task.Delay(Timeout.Infinite, ending.Token).ConfigureAwait(false);
         }
@@ -93,7 +76,10 @@ internal sealed class LeaderService(
         }
         finally
         {
-            await service.StopAsync(CancellationToken.None).ConfigureAwait(false);
+            // Some services end their work only in StopAsync, so it must be called before the wait for ExecuteAsync.
+            var end = Task.WhenAll(Background.Run(() => service.StopAsync(CancellationToken.None)), service.ExecuteTask!);
+            await alarms.WatchAsync(end, name, $"The service of the lease {name}", new(canceled: true)).ConfigureAwait(false);
+            await (end.IsFaulted ? end : Task.CompletedTask).ConfigureAwait(false);
         }
     }
 }

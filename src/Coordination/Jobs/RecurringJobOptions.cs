@@ -1,3 +1,5 @@
+using AspireRedis.Coordination.Diagnostics;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The options of a recurring job.</summary>
@@ -10,19 +12,44 @@ public sealed class RecurringJobOptions
     public MissedOccurrences Missed { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum number of attempts for an occurrence. An attempt fails if the job throws or exceeds its time limit, or if
-    /// the instance crashes or loses the lease. With 1, an occurrence never runs twice. Default 3.
+    /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and degrades the health, and
+    /// <see cref="MissedOccurrences.Skip"/> skips the occurrence. Default 1 minute, at least 1 s.
+    /// </summary>
+    public TimeSpan MaxDelay { get; set; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>
+    /// Gets or sets the maximum number of attempts for an occurrence. An attempt fails if the job throws or exceeds its time limit. A run
+    /// that a shutdown, a crash or an outage of Redis interrupts does not count, but the fifth crash ends the occurrence. Default 3.
     /// </summary>
     public int MaxAttempts { get; set; } = 3;
 
-    /// <summary>Gets or sets the time between a failed attempt and the next one. Default 10 s.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether an occurrence is given up after any failure or interruption. It then never starts twice, but
+    /// may not finish. Default false.
+    /// </summary>
+    public bool AtMostOnce { get; set; }
+
+    /// <summary>
+    /// Gets or sets the time between two attempts. The instance of the last attempt waits 3 s longer, so that another instance gets the
+    /// next one. Default 10 s.
+    /// </summary>
     public TimeSpan RetryDelay { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Gets or sets the time after which an attempt is cancelled. Default: no limit.</summary>
     public TimeSpan TimeLimit { get; set; } = Timeout.InfiniteTimeSpan;
 
     /// <summary>
-    /// Gets the options of the lease. If an instance crashes, another one continues after <see cref="LeaseOptions.Ttl"/>.
+    /// Gets or sets the time for which a run may continue when the host stops. It is then cancelled, and another instance repeats it. Keep
+    /// it below the shutdown timeouts of the host and of your platform. Default 20 s.
+    /// </summary>
+    public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
+
+    /// <summary>Gets or sets the maximum number of jobs with this name that one instance runs at once, up to 1,000. Default 10.</summary>
+    public int MaxConcurrency { get; set; } = 10;
+
+    /// <summary>
+    /// Gets the options of the lease that each run holds. If an instance crashes, another one repeats the run after
+    /// <see cref="LeaseOptions.Ttl"/> plus <see cref="RetryDelay"/>.
     /// </summary>
     public LeaseOptions Lease { get; } = new();
 
@@ -30,10 +57,14 @@ public sealed class RecurringJobOptions
     {
         ArgumentNullException.ThrowIfNull(TimeZone);
         ArgumentOutOfRangeException.ThrowIfLessThan(MaxAttempts, 1);
-        ArgumentOutOfRangeException.ThrowIfLessThan(RetryDelay, TimeSpan.Zero);
+        OptionRange.CheckDefined<MissedOccurrences>(Missed);
+        OptionRange.Check(MaxConcurrency, 1, 1000);
+        OptionRange.CheckTime(MaxDelay, TimeSpan.FromSeconds(1));
+        OptionRange.CheckTime(RetryDelay, TimeSpan.Zero);
+        OptionRange.CheckTime(ShutdownTimeout, TimeSpan.Zero);
         if (TimeLimit != Timeout.InfiniteTimeSpan)
         {
-            ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(TimeLimit, TimeSpan.Zero);
+            OptionRange.CheckTime(TimeLimit, TimeSpan.FromMilliseconds(1));
         }
         Lease.Validate();
     }
@@ -51,6 +82,6 @@ public enum MissedOccurrences
     /// <summary>All missed occurrences run, in order.</summary>
     RunAll,
 
-    /// <summary>No missed occurrence runs.</summary>
+    /// <summary>The latest missed occurrence runs only if it is at most <see cref="RecurringJobOptions.MaxDelay"/> late.</summary>
     Skip,
 }

@@ -1,46 +1,72 @@
-using StackExchange.Redis;
+using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
 /// <inheritdoc cref="IRecurringJobs"/>
-internal sealed class RecurringJobs(RedisDeployment deployment, IEnumerable<RecurringJobSchedule> schedules, TimeProvider clock)
-    : IRecurringJobs
+internal sealed class RecurringJobs(JobService service, JobStore store, IJobClock clock) : IRecurringJobs
 {
-    public async Task<IReadOnlyList<RecurringJobStatus>> ListAsync(CancellationToken cancellationToken = default)
-        => await Task.WhenAll(schedules.Select(schedule => DescribeAsync(schedule, cancellationToken))).ConfigureAwait(false);
-
-    public Task<bool> RunNowAsync(string name, CancellationToken cancellationToken = default)
-        => ChangeAsync(name, (database, record) => database.HashSetAsync(record, "requested", 1), cancellationToken);
-
-    public Task<bool> PauseAsync(string name, CancellationToken cancellationToken = default)
-        => ChangeAsync(name, (database, record) => database.HashSetAsync(record, "paused", 1), cancellationToken);
-
-    public Task<bool> ResumeAsync(string name, CancellationToken cancellationToken = default)
-        => ChangeAsync(name, (database, record) => database.HashDeleteAsync(record, "paused"), cancellationToken);
-
-    private async Task<bool> ChangeAsync(string name, Func<IDatabase, RedisKey, Task<bool>> change, CancellationToken cancellationToken)
+    public async Task SetAsync(
+        string name, string argument, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancellationToken = default)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        if (schedules.FirstOrDefault(schedule => schedule.Name == name) is not { } found)
-        {
-            return false;
-        }
-        await deployment.RunAsync(found.Record, database => change(database, found.Record), repeatable: true, cancellationToken)
-            .ConfigureAwait(false);
-        return true;
+        ArgumentException.ThrowIfNullOrEmpty(argument);
+        var scheduler = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false)
+            ?? throw new ArgumentException($"This service has no job '{name}'. Add it with AddRecurringJob first.", nameof(name));
+        var zone = (timeZone ?? scheduler.Job.Options.TimeZone).Id;
+        _ = new CronSchedule(cron, zone, name);
+        await store.SetAsync(scheduler.Job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
+        scheduler.Wake();
     }
 
-    private async Task<RecurringJobStatus> DescribeAsync(RecurringJobSchedule schedule, CancellationToken cancellationToken)
+    public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
+        => ChangeAsync(name, argument ?? throw new ArgumentNullException(nameof(argument)), null, cancellationToken);
+
+    public async Task<RecurringJobStatus?> GetAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+        => await FindAsync(name, argument, cancellationToken).ConfigureAwait(false) is null ? null
+            : (await store.GetAsync(RecurringJobState.IdOf(name, argument), cancellationToken).ConfigureAwait(false))?.ToStatus();
+
+    public async Task<IReadOnlyList<RecurringJobStatus>> ListAsync(CancellationToken cancellationToken = default)
+        => [.. (await Task.WhenAll(store.Jobs.Select(job => GetAsync(job.Name, null, cancellationToken))).ConfigureAwait(false))
+            .OfType<RecurringJobStatus>()];
+
+    public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
+        string name, string? cursor = null, CancellationToken cancellationToken = default)
+        => await FindAsync(name, null, cancellationToken).ConfigureAwait(false) is not null
+            && await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false) is var page
+            ? new([.. page.Items.Select(item => item.Value.ToStatus())], page.Next) : null;
+
+    public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+        => ChangeAsync(name, argument, (state, now) => state.RequestedAt ??= now, cancellationToken);
+
+    public Task<bool> CancelAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+        => ChangeAsync(name, argument, (state, now) => state.Cancel(now), cancellationToken);
+
+    public Task<bool> PauseAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+        => ChangeAsync(name, argument, (state, _) => state.IsPaused = true, cancellationToken);
+
+    public Task<bool> ResumeAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+        => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
+
+    private async Task<bool> ChangeAsync(string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change,
+        CancellationToken cancellationToken, [CallerMemberName] string method = "")
     {
-        var record = await deployment.RunAsync(
-            schedule.Record, database => database.HashGetAsync(schedule.Record, ["paused", "started", "duration", "error"]),
-            repeatable: true, cancellationToken).ConfigureAwait(false);
-        var isPaused = !record[0].IsNull;
-        return new RecurringJobStatus(
-            schedule.Name, isPaused, isPaused ? null : schedule.Cron.GetNextOccurrence(clock.GetUtcNow(), schedule.TimeZone),
-            RecurringJobSchedule.Time(record[1]) is { } started
-                ? new RecurringJobRun(started, record[2].IsNullOrEmpty ? null : TimeSpan.FromSeconds((double)record[2]),
-                    record[3].IsNullOrEmpty ? null : (string?)record[3])
-                : null);
+        var scheduler = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        var id = RecurringJobState.IdOf(name, argument);
+        // All changes share one function. Without a step, a repeated handler could take one of them for another.
+        var exists = scheduler is not null && await store.ChangeAsync(
+            scheduler.Job, id, change, new() { Step = $"{method} {id}" }, cancellationToken).ConfigureAwait(false);
+        scheduler?.Wake();
+        return exists;
+    }
+
+    private async Task<JobScheduler?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        if (service.Schedulers.TryGetValue(name, out var scheduler) && argument is null)
+        {
+            // The scheduler may not have stored the job yet.
+            var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
+            await store.DeclareAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
+        }
+        return scheduler;
     }
 }

@@ -62,7 +62,7 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChan
 
     public Task HandleAsync(Said message, CancellationToken cancellationToken) => Arrive(message.Text);
 
-    public Task RunAsync(DateTimeOffset occurrence, CancellationToken cancellationToken) => Arrive("job");
+    public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => Arrive("job");
 
     private static void Expect(bool condition, string otherwise) => _ = condition ? true : throw new InvalidOperationException(otherwise);
 
@@ -75,6 +75,8 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChan
             .ConfigureChannel<Said>(channel => channel.Name = _name)
             .ConfigureChannel<SaidInShard>(channel => (channel.Name, channel.Sharded) = ($"{_name}-sharded", true))
             .AddHandler<Happened, FeatureTrial>(_name)
+            .ConfigureRecord<RecurringJobState>(record => record.Name = $"{_name}-job")
+            .ConfigureRecord<RecurringJobDeclaration>(record => record.Name = $"{_name}-declaration")
             .AddRecurringJob<FeatureTrial>(_name, "* * * * * *");
         return builder.Build();
     }

@@ -1,0 +1,46 @@
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs a <see cref="JobScheduler"/> for each job name for the lifetime of the host.</summary>
+internal sealed class JobService(IServiceProvider services, JobStore store, TimeProvider clock) : IHostedLifecycleService, IDisposable
+{
+    // The time that interrupted jobs get to end and to record their outcome, after the host's own timeout.
+    private static readonly TimeSpan s_lastWait = TimeSpan.FromSeconds(5);
+
+    // Never disposed, because a stuck job may outlive the host.
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly CancellationTokenSource _outOfTime = new();
+    private Task _running = Task.CompletedTask;
+
+    public IReadOnlyDictionary<string, JobScheduler> Schedulers { get; }
+        = store.Jobs.ToDictionary(job => job.Name, job => ActivatorUtilities.CreateInstance<JobScheduler>(services, job));
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        _running = Task.WhenAll(Schedulers.Values.Select(
+            scheduler => Background.Run(() => scheduler.RunAsync(_stopping.Token, _outOfTime.Token))));
+        return Task.CompletedTask;
+    }
+
+    // Called before any service stops, so that the jobs finish while the other services stop.
+    public Task StoppingAsync(CancellationToken cancellationToken) => _stopping.CancelAsync();
+
+    public async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _running.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Dispose();
+        await _running.WaitAsync(s_lastWait, clock, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public void Dispose() => _ = Task.WhenAll(_stopping.CancelAsync(), _outOfTime.CancelAsync());
+}

@@ -1,0 +1,176 @@
+using System.Diagnostics.Metrics;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
+/// <remarks>
+/// Each job name has three indexes: all its jobs, the times at which they are due, and the times at which they are overdue. An idle
+/// instance reads only the beginning of the last two, so its cost does not depend on the number of jobs.
+/// </remarks>
+internal sealed class JobStore(
+    IRedisStore store, IStorage storage, RecordTypes records, IJobClock clock, IEnumerable<JobDefinition> jobs, ILogger<JobStore> logger)
+{
+    public const string Due = "due";
+    public const string Overdue = "overdue";
+    private const string All = "all";
+
+    private static readonly TransactionOptions s_inMemory = new() { Durability = Durability.Memory };
+
+    private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.job.dropped", "{report}", "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
+
+    public IReadOnlyList<JobDefinition> Jobs { get; } = [.. jobs];
+
+    /// <summary>Gets the interval at which an idle instance checks each job name. It grows so that the total cost is constant.</summary>
+    public TimeSpan IdleInterval => RecurringJobState.CheckInterval * Jobs.Count;
+
+    public Task<RecurringJobState?> GetAsync(string id, CancellationToken cancellationToken)
+        => store.GetAsync<RecurringJobState>(id, cancellationToken);
+
+    public Task<Page<KeyValuePair<string, RecurringJobState>>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
+        => store.ListAsync<RecurringJobState>($"{name}:{All}", cursor, cancellationToken: cancellationToken);
+
+    /// <summary>Returns the first jobs of the index <see cref="Due"/> or <see cref="Overdue"/>, without reading their records.</summary>
+    public async Task<(string Id, DateTimeOffset At)[]> FirstAsync(
+        string name, string index, int count, CancellationToken cancellationToken)
+        => Array.ConvertAll(await storage.ListAsync(
+            records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default), null, count, descending: false,
+            cancellationToken).ConfigureAwait(false), entry => (entry.Id, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Score)));
+
+    /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
+    /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>
+    public async Task<string?> DeclareAsync(JobDefinition job, bool isStarting, DateTimeOffset now, CancellationToken cancellationToken)
+    {
+        // This is not a step of the caller's handler or request.
+        StepScope.Suppress();
+        var stored = await store.GetAsync<RecurringJobDeclaration>(job.Name, cancellationToken).ConfigureAwait(false);
+        var isOwn = stored == job.Declaration with { ExpiresAt = stored?.ExpiresAt ?? default };
+        if (isStarting || stored is null || stored.ExpiresAt < (isOwn ? now + (IdleInterval * 10) : now))
+        {
+            await CommitAsync(job, job.Name, async (tx, state, time) =>
+            {
+                if (!isStarting && await tx.GetAsync<RecurringJobDeclaration>(job.Name).ConfigureAwait(false) != stored)
+                {
+                    return state;
+                }
+                tx.Set(job.Name, job.Declaration with { ExpiresAt = time + (IdleInterval * 15) });
+                return job.Cron is null ? null : WithSchedule(state, job, null, job.Cron, job.Declaration.TimeZone, time);
+            }, s_inMemory, cancellationToken).ConfigureAwait(false);
+        }
+        return stored?.ExpiresAt >= now ? stored.Class : null;
+    }
+
+    public Task SetAsync(JobDefinition job, string argument, string cron, string timeZone, CancellationToken cancellationToken)
+        => CommitAsync(job, RecurringJobState.IdOf(job.Name, argument),
+            (_, state, now) => Task.FromResult<RecurringJobState?>(WithSchedule(state, job, argument, cron, timeZone, now)),
+            new() { Step = $"set {job.Name}:{argument} {cron} {timeZone}" }, cancellationToken);
+
+    /// <summary>Changes a job if it exists.</summary>
+    /// <param name="job">The definition of the job.</param>
+    /// <param name="id">The id of the job.</param>
+    /// <param name="change">Receives the job and the current time; null to remove the job. It may be called several times.</param>
+    /// <param name="options">The options of the transaction.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>true if the job existed; otherwise, false.</returns>
+    public Task<bool> ChangeAsync(JobDefinition job, string id, Action<RecurringJobState, DateTimeOffset>? change,
+        TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => CommitAsync(job, id, (_, state, now) =>
+        {
+            if (state is not null)
+            {
+                change?.Invoke(state, now);
+            }
+            return Task.FromResult(change is null ? null : state);
+        }, options, cancellationToken);
+
+    /// <summary>Marks an attempt as alive, so that other instances do not try to acquire its lease.</summary>
+    /// <returns>false if the attempt must end, because it was cancelled or its job was removed; otherwise, true.</returns>
+    public Task<bool> KeepAliveAsync(JobDefinition job, string id, long token, CancellationToken cancellationToken)
+        => store.TransactAsync(async tx =>
+        {
+            if ((await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false))?.Open is not { } open || open.Token != token)
+            {
+                return false;
+            }
+            Index(tx, job, Due, id, await clock.NowAsync(cancellationToken).ConfigureAwait(false) + RecurringJobState.CheckInterval);
+            return !open.IsCancelled;
+        }, s_inMemory, cancellationToken);
+
+    private static RecurringJobState WithSchedule(
+        RecurringJobState? state, JobDefinition job, string? argument, string cron, string timeZone, DateTimeOffset now)
+    {
+        state?.Reschedule(cron, timeZone, now);
+        return state ?? new() { Name = job.Name, Argument = argument, Cron = cron, TimeZone = timeZone, HandledUntil = now };
+    }
+
+    private static void Index(IRedisTransaction tx, JobDefinition job, string index, string id, DateTimeOffset? time)
+    {
+        if (time is null)
+        {
+            tx.RemoveFromIndex<RecurringJobState>($"{job.Name}:{index}", id);
+            return;
+        }
+        tx.AddToIndex<RecurringJobState>($"{job.Name}:{index}", id, time.Value.ToUnixTimeMilliseconds());
+    }
+
+    /// <summary>Replaces a job with the result of a function, or removes it if the result is null. Returns true if it existed.</summary>
+    private async Task<bool> CommitAsync(
+        JobDefinition job, string id, Func<IRedisTransaction, RecurringJobState?, DateTimeOffset, Task<RecurringJobState?>> change,
+        TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        RecurringJobState? changed = null;
+        try
+        {
+            var existed = await store.TransactAsync(async tx =>
+            {
+                var state = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
+                var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
+                // Each run of this function overwrites the variable, so it describes the run that is committed.
+                changed = await change(tx, state, now).ConfigureAwait(false);
+                if (changed is null)
+                {
+                    tx.Delete<RecurringJobState>(id);
+                }
+                else
+                {
+                    tx.Set(id, changed);
+                }
+                Index(tx, job, All, id, changed is null ? null : DateTimeOffset.UnixEpoch);
+                Index(tx, job, Due, id, changed?.DueAt(now));
+                Index(tx, job, Overdue, id, changed?.AlarmAt(job.Options));
+                return state is not null;
+            }, options, cancellationToken).ConfigureAwait(false);
+            Report(job, id, changed);
+            return existed;
+        }
+        catch (Exception e) when (e is NotDurableException or RedisOutcomeUnknownException)
+        {
+            // The change may have been applied, and a retry would then have nothing to report.
+            Report(job, id, changed);
+            throw;
+        }
+    }
+
+    private void Report(JobDefinition job, string id, RecurringJobState? state)
+    {
+        // JobRunner logs a failure itself, together with its stack trace.
+        foreach (var run in state?.Added.Where(r => r.Outcome is not (RecurringJobOutcome.Succeeded or RecurringJobOutcome.Failed)) ?? [])
+        {
+            var isGivenUp = run.Outcome == RecurringJobOutcome.GivenUp;
+            logger.Log(isGivenUp ? LogLevel.Error : LogLevel.Warning,
+                "The job {Job} of {Occurrence:O} has the outcome {Outcome}. {Reason}", id, run.Occurrence, run.Outcome, run.Error);
+            if (isGivenUp || run.Outcome == RecurringJobOutcome.Skipped)
+            {
+                s_dropped.Add(1, new("redis.job.name", job.Name), new("redis.job.outcome", isGivenUp ? "given_up" : "skipped"));
+            }
+        }
+    }
+}
+
+/// <summary>Lets a trimmed application store jobs.</summary>
+[JsonSerializable(typeof(RecurringJobState))]
+[JsonSerializable(typeof(RecurringJobDeclaration))]
+internal sealed partial class JobJson : JsonSerializerContext;

@@ -1,0 +1,194 @@
+using System.Text.Json.Serialization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// The record of one job, and all rules for its changes. The methods do no I/O, and run inside the transactions of <see cref="JobStore"/>.
+/// </summary>
+/// <remarks>The record contains the schedule, so old and new instances follow the same one during a deployment.</remarks>
+internal sealed class RecurringJobState
+{
+    public const int MaxHistory = 10;
+
+    /// <summary>
+    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may have caused it. But
+    /// without a limit, a job that kills its process would never stop doing so.
+    /// </summary>
+    public const int MaxCrashes = 5;
+
+    /// <summary>The interval at which the other instances check a running job.</summary>
+    public static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
+
+    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one instance.
+    private static readonly TimeSpan s_headStart = TimeSpan.FromSeconds(3);
+
+    public required string Name { get; set; }
+
+    public string? Argument { get; set; }
+
+    public required string Cron { get; set; }
+
+    public required string TimeZone { get; set; }
+
+    /// <summary>Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.</summary>
+    public DateTimeOffset HandledUntil { get; set; }
+
+    public bool IsPaused { get; set; }
+
+    public DateTimeOffset? RequestedAt { get; set; }
+
+    /// <summary>Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.</summary>
+    public bool HasDropped { get; set; }
+
+    public OpenOccurrence? Open { get; set; }
+
+    public List<RecurringJobRun> History { get; set; } = [];
+
+    /// <summary>Gets the entries that were added to <see cref="History"/> since the record was read.</summary>
+    [JsonIgnore]
+    public List<RecurringJobRun> Added { get; } = [];
+
+    public static string IdOf(string name, string? argument) => argument is null ? name : $"{name}:{argument}";
+
+    public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
+
+    /// <summary>Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.</summary>
+    public DateTimeOffset? DueAt(DateTimeOffset now) => Open is null ? RequestedAt ?? NextRun() : Open.RetryAt ?? now + CheckInterval;
+
+    /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
+    public DateTimeOffset? AlarmAt(RecurringJobOptions options) => HasDropped && !IsPaused ? DateTimeOffset.UnixEpoch
+        : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.MaxDelay;
+
+    public RecurringJobStatus ToStatus() => new(Name, Argument, Cron, TimeZone, IsPaused, NextRun(),
+        Open is { Token: not 0 } ? [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History] : History);
+
+    public void Reschedule(string cron, string timeZone, DateTimeOffset now)
+    {
+        if (cron != Cron || timeZone != TimeZone)
+        {
+            SkipUntil(now, now, "the schedule was changed");
+            (Cron, TimeZone) = (cron, timeZone);
+        }
+    }
+
+    /// <summary>Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.</summary>
+    /// <param name="token">The fencing token of the lease, which identifies the attempt.</param>
+    /// <param name="instance">The id of the calling instance.</param>
+    /// <param name="options">The options of the job.</param>
+    /// <param name="now">The current time.</param>
+    public bool TryStart(long token, Guid instance, RecurringJobOptions options, DateTimeOffset now)
+    {
+        if (Open is { Token: not 0 } abandoned && abandoned.Token != token)
+        {
+            // After an outage of Redis, the former holder may still be alive. It gets some time to record its outcome.
+            if (now < (abandoned.RetryAt ??= now + options.RetryDelay))
+            {
+                return false;
+            }
+            abandoned.Crashes++;
+            End(abandoned.Token, new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."), options, now);
+            abandoned.RetryAt = now;
+        }
+        Open ??= TakeNext(options, now);
+        if (Open is null || now < Open.RetryAt + (Open.FailedOn == instance ? s_headStart : TimeSpan.Zero))
+        {
+            return false;
+        }
+        (Open.Token, Open.StartedAt, Open.RetryAt) = (token, now, null);
+        return true;
+    }
+
+    /// <summary>Records the end of an attempt. Does nothing if it is already recorded, or if another attempt has started.</summary>
+    public void End(long token, AttemptResult result, RecurringJobOptions options, DateTimeOffset now)
+    {
+        if (Open is not { } open || open.Token != token)
+        {
+            return;
+        }
+        open.Failures += result.Outcome == RecurringJobOutcome.Failed ? 1 : 0;
+        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= (open.IsRequested ? 1 : options.MaxAttempts);
+        var outcome = result.Outcome == RecurringJobOutcome.Succeeded ? result.Outcome
+            : open.IsCancelled ? RecurringJobOutcome.Cancelled
+            : isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
+        Add(new(open.Occurrence, open.StartedAt, outcome, result.Duration, result.Error));
+        (open.Token, open.RetryAt, open.FailedOn) = (0, now + options.RetryDelay, result.Instance);
+        Open = outcome is RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted ? open : null;
+    }
+
+    public void Cancel(DateTimeOffset now)
+    {
+        RequestedAt = null;
+        if (Open is { Token: 0 })
+        {
+            Add(new(Open.Occurrence, now, RecurringJobOutcome.Cancelled, Error: "An operator cancelled the next attempt."));
+            Open = null;
+        }
+        Open?.IsCancelled = true;
+    }
+
+    private CronSchedule Schedule() => new(Cron, TimeZone, IdOf(Name, Argument));
+
+    private OpenOccurrence? TakeNext(RecurringJobOptions options, DateTimeOffset now)
+    {
+        if (RequestedAt is { } requested)
+        {
+            RequestedAt = null;
+            return new() { Occurrence = Schedule().InZone(requested), IsRequested = true };
+        }
+        if (NextRun() is not { } next || next > now)
+        {
+            return null;
+        }
+        var occurrence = options.Missed == MissedOccurrences.RunAll ? next : Schedule().Latest(HandledUntil, now) ?? next;
+        var isTooLate = options.Missed == MissedOccurrences.Skip && now - occurrence > options.MaxDelay;
+        SkipUntil(isTooLate ? occurrence : occurrence.AddSeconds(-1), now, "they did not start in time");
+        HandledUntil = occurrence;
+        return isTooLate ? null : new() { Occurrence = occurrence };
+    }
+
+    private void SkipUntil(DateTimeOffset until, DateTimeOffset now, string reason)
+    {
+        var schedule = Schedule();
+        if (schedule.Latest(HandledUntil, until) is { } last)
+        {
+            Add(new(schedule.Next(HandledUntil)!.Value, now, RecurringJobOutcome.Skipped,
+                Error: $"The occurrences up to {last:O} were skipped, because {reason}."));
+        }
+        HandledUntil = until > HandledUntil ? until : HandledUntil;
+    }
+
+    private void Add(RecurringJobRun run)
+    {
+        HasDropped = run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp
+            || (HasDropped && run.Outcome != RecurringJobOutcome.Succeeded);
+        History = [run, .. History.Take(MaxHistory - 1)];
+        Added.Add(run);
+    }
+}
+
+/// <summary>An occurrence that is running, or that waits for its next attempt.</summary>
+internal sealed class OpenOccurrence
+{
+    public DateTimeOffset Occurrence { get; set; }
+
+    public bool IsRequested { get; set; }
+
+    public bool IsCancelled { get; set; }
+
+    /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
+    public long Token { get; set; }
+
+    public DateTimeOffset StartedAt { get; set; }
+
+    /// <summary>Gets or sets the earliest time of the next attempt; null while an attempt holds the lease.</summary>
+    public DateTimeOffset? RetryAt { get; set; }
+
+    public Guid? FailedOn { get; set; }
+
+    public int Failures { get; set; }
+
+    public int Crashes { get; set; }
+}
+
+/// <summary>The result of an attempt, as its instance saw it.</summary>
+internal sealed record AttemptResult(RecurringJobOutcome Outcome, TimeSpan? Duration, string? Error, Guid? Instance = null);
