@@ -7,7 +7,10 @@ using AspireRedis.Topology;
 
 namespace AspireRedis.Benchmarks.Streams;
 
-/// <summary>Compares scheduled events with a bare sorted set, and with the delayed jobs of the npm package <c>bullmq</c>.</summary>
+/// <summary>
+/// Compares scheduled events with a bare sorted set, and with the delayed jobs of the npm package <c>bullmq</c>. Also measures the cost of
+/// idle recurring jobs.
+/// </summary>
 internal sealed class SchedulesSuite : ISuite
 {
     private const string Key = "{scheduled}";
@@ -47,6 +50,8 @@ internal sealed class SchedulesSuite : ISuite
 
         await client.Database.ExecuteAsync("FLUSHALL");
         var peer = await BullMq.RunDelayedAsync(topology.Primary.Port, count, () => CommandsAsync(client, window));
+        await client.Database.ExecuteAsync("FLUSHALL");
+        var idleJobs = await IdleJobs.MeasureAsync(topology.ConnectionString, 10_000, () => CommandsAsync(client, window));
         List<Measurement> measurements =
         [
             new("schedule.memory", ours, "B/event", ""),
@@ -56,6 +61,7 @@ internal sealed class SchedulesSuite : ISuite
             new("schedule.delay.p50.ms", Statistics.Median(delays), "ms", ""),
             new("schedule.delay.p99.ms", Statistics.Percentile(delays, 0.99), "ms", "at most 50"),
             new("schedule.idle.commands", idle, "1/s", ""),
+            new("jobs.idle10000.commands_per_second", idleJobs, "1/s", "at most 20"),
         ];
         if (peer is var (peerDelays, peerIdle))
         {
