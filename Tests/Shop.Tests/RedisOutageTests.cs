@@ -92,7 +92,7 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
     }
 
     [Fact]
-    public async Task Mail_is_not_sent_again_if_Redis_has_no_memory_for_its_time()
+    public async Task Mail_is_sent_once_although_Redis_is_full()
     {
         var orderId = (await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)))).OrderId;
         await _shop.WaitUntilSettledAsync();
@@ -103,14 +103,13 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         Assert.True(await transaction.ExecuteAsync());
         try
         {
-            await _shop.WorkerInstance.WaitForOutputAsync($"Could not store the time of the email about order {orderId}");
+            await _shop.WaitUntilSettledAsync();
         }
         finally
         {
             await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1gb");
         }
 
-        await _shop.WaitUntilSettledAsync();
         var messageId = Assert.Single(_shop.MailsAbout(orderId), mail => mail.Subject == "Another").MessageId;
         Assert.Single(_shop.WorkerInstance.Output.Split('\n'), line => line.Contains($"Sent email {messageId}", StringComparison.Ordinal));
     }

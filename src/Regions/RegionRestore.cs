@@ -134,8 +134,8 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         return null;
     }
 
-    /// <summary>Matches the keys for the receipts of commits, the last runs of jobs, partition counts, and a group's handlers.</summary>
-    [GeneratedRegex(@"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^job:.+:last$|:partitions$|\}:handler:[^:]+:[^:]+$")]
+    /// <summary>Matches the keys for the receipts of commits, recurring jobs, partition counts, and a group's handlers.</summary>
+    [GeneratedRegex(@"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
     private static partial Regex Bookkeeping();
 
     private static bool IsOfRegions(string key)

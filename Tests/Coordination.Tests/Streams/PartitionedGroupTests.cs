@@ -127,7 +127,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         options.DrainTimeout = TimeSpan.FromMinutes(1);
         await using var group = new RunningGroup<Numbered>(client, topic, options, async (message, cancellationToken) =>
         {
-            if (message.Value.Number == 3 && message.DeliveryCount == 1)
+            if (message.Value.Number == 3 && !cancelled.Task.IsCompleted)
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 cancelled.TrySetResult();
@@ -152,16 +152,18 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("late", 2);
-        var refused = new ConcurrentQueue<Exception>();
+        var (refused, seen) = (new ConcurrentQueue<Exception>(), new ConcurrentDictionary<int, bool>());
         await using var group = new RunningGroup<Numbered>(client, topic, Options(), async (message, _) =>
         {
+            // A lost partition does not increase the delivery count.
+            var isFirst = seen.TryAdd(message.Value.Number, true);
             // Both changes simulate that the next owner has already started, and that this consumer does not know about it.
-            if (message is { DeliveryCount: 1, Value.Number: 2 })
+            if (isFirst && message.Value.Number == 2)
             {
                 await client.Database.HashIncrementAsync(StreamKeys.FenceOf(message.Context.Stream, "g"), "fence");
                 return;
             }
-            if (message.DeliveryCount == 1)
+            if (isFirst)
             {
                 await client.Database.StringSetAsync(
                     StreamKeys.PartitionLockOf("late", "g", topic.Partitions!.TagOf("1")), "somebody-else:1", TimeSpan.FromSeconds(1));
