@@ -42,6 +42,12 @@ internal static class OrderPlacement
 
         // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them.
         var (reservation, refusal) = await inventory.ReserveAsync(orderId, request.Lines, http.CallerId());
+        if (reservation is null && requests.IsResumed)
+        {
+            // An earlier attempt may still be running. Either it has placed the order by now, or this prevents it from doing so.
+            await orders.ApplyAsync(orderId, new ReservationOverdue(orderId, request.Lines[0].Sku), http.RequestAborted);
+            return await orders.FindAsync(orderId) is { } placed ? Created(placed) : TypedResults.Problem(refusal!);
+        }
         if (reservation is null)
         {
             return TypedResults.Problem(refusal!);

@@ -88,6 +88,29 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
     }
 
     [Fact]
+    public async Task Paused_attempt_places_no_order_after_its_repetition_was_refused()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1);
+        var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
+        HttpStatusCode? repeated = null;
+        inventory.OnReserved = async _ =>
+        {
+            // To the repetition, it looks as if another customer had the last item and the first attempt had not reserved yet.
+            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*")));
+            await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("lock", key, sku));
+            using var response = await _shop.PostOrderAsync(request, key);
+            repeated = response.StatusCode;
+        };
+
+        using var late = await _shop.PostOrderAsync(request, key, slow.Http);
+
+        Assert.Equal(HttpStatusCode.Conflict, repeated);
+        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
+    }
+
+    [Fact]
     public async Task Repeated_key_does_not_restore_a_deleted_order()
     {
         var sku = await _shop.NewProductAsync(stock: 2);
@@ -189,6 +212,6 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
     private async Task<TimeSpan> TimeToLiveAsync(string key)
         => (await _shop.Database.KeyTimeToLiveAsync(await RedisKeyOfAsync("claim", key)))!.Value;
 
-    private async Task<string> RedisKeyOfAsync(string kind, string key) => Assert.Single(await _shop.KeysAsync(
-        $"idempotency-{kind}:*{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"2:88:{key}")), 0, 16)}"));
+    private async Task<string> RedisKeyOfAsync(string kind, string key, string user = "88") => Assert.Single(await _shop.KeysAsync(
+        $"idempotency-{kind}:*{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{user.Length}:{user}:{key}")), 0, 16)}"));
 }

@@ -401,7 +401,8 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             await _connection.CloseAsync(allowCommandsToComplete: false);
         }
-        var refused = await RefusedCommands.OfAsync((_servers as LocalRedis)?.Processes.Values ?? Cluster.Processes.Values);
+        var refused = await RefusedCommands.OfAsync(
+            (_servers as LocalRedis)?.Processes.Values ?? (_servers as LocalCluster)?.Processes.Values ?? []);
         await _servers.DisposeAsync();
         Orders.Dispose();
         Inventory.Dispose();

@@ -10,6 +10,12 @@ public interface IIdempotentRequests
     string CurrentId { get; }
 
     /// <summary>
+    /// Gets a value indicating whether an earlier attempt with this key has left no response. That attempt may only be suspended, and still
+    /// commit later. Before you refuse such a request, store something that makes the earlier attempt fail.
+    /// </summary>
+    bool IsResumed { get; }
+
+    /// <summary>
     /// Erases the stored response and transaction results of a request, for example together with personal data. A repetition of the
     /// request then gets status 410.
     /// </summary>

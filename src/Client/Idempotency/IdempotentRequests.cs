@@ -26,6 +26,8 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
 
     public string CurrentId { get; private set; } = Guid.CreateVersion7().ToString("N");
 
+    public bool IsResumed { get; private set; }
+
     public static void AddTo(RedisCoordinationBuilder redis)
     {
         redis.ConfigureRecord<IdempotencyClaim>(record => record.Partitions = s_partitions)
@@ -108,8 +110,8 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
             return Problem(StatusCodes.Status422UnprocessableEntity, "reused", "Idempotency key reused",
                 "This idempotency key was already used for a request with different content. Use a new key for a new request.");
         }
-        CurrentId = claim.RequestId;
-        if (claim != own
+        (CurrentId, IsResumed) = (claim.RequestId, claim != own);
+        if (IsResumed
             && await store.TransactAsync(tx => tx.GetAsync<IdempotencyAnswer>(CurrentId), context.RequestAborted).ConfigureAwait(false)
             is { } earlier)
         {
