@@ -17,7 +17,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData("silence", "Consumer:Health:MaxSilence", "00:00:00.001", "No consumer of group g of silence has read entries")]
     public async Task A_group_that_is_behind_its_limit_degrades_the_service(string stream, string limit, string value, string complaint)
     {
-        await using var app = Build(stream, (limit, value));
+        await using var app = await ConnectAsync(stream, (limit, value));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
         await FillAsync(database, $"{stream}:{{default}}");
@@ -34,8 +34,8 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [Fact]
     public async Task A_dead_letter_degrades_the_service_unless_the_limit_is_higher()
     {
-        await using var strict = Build("dead");
-        await using var tolerant = Build("dead", ("Consumer:Health:MaxDeadLetters", "1"));
+        await using var strict = await ConnectAsync("dead");
+        await using var tolerant = await ConnectAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
         await FillAsync(database, "dead:{default}");
@@ -52,7 +52,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     public async Task Of_a_topic_with_partitions_the_sum_counts()
     {
         var topic = Numbered.Topic("parts", 2);
-        await using var app = Build(topic, ("Consumer:Health:MaxLag", "9"));
+        await using var app = await ConnectAsync(topic, ("Consumer:Health:MaxLag", "9"));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
         await FillAsync(database, topic.Keys.First());
@@ -69,7 +69,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [Fact]
     public async Task Within_the_default_limits_it_is_healthy_and_an_unknown_lag_is_called_so()
     {
-        await using var app = Build("sound");
+        await using var app = await ConnectAsync("sound");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var database = client.Database;
         Assert.Equal("the group does not exist yet", (await CheckAsync(app)).Data.Values.Single());
@@ -85,9 +85,10 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     /// <summary>Builds a service with the group g, but does not start it, so that the events stay unhandled.</summary>
-    private WebApplication Build(string stream, params (string Key, string Value)[] settings) => Build(Numbered.Topic(stream), settings);
+    private Task<WebApplication> ConnectAsync(string stream, params (string Key, string Value)[] settings)
+        => ConnectAsync(Numbered.Topic(stream), settings);
 
-    private WebApplication Build(TestTopic<Numbered> topic, params (string Key, string Value)[] settings)
+    private async Task<WebApplication> ConnectAsync(TestTopic<Numbered> topic, params (string Key, string Value)[] settings)
     {
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
@@ -96,7 +97,10 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
             builder.Configuration[key] = value;
         }
         builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
-        return builder.Build();
+        var app = builder.Build();
+        // A check waits only two seconds, which can be too short for the first connection.
+        await Eventually.TrueAsync(async () => (await CheckAsync(app)).Data.Count > 0, "the service has connected");
+        return app;
     }
 
     /// <summary>Appends eight entries and leaves three of them pending.</summary>

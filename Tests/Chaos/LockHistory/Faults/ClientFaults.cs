@@ -37,6 +37,11 @@ internal sealed class ClientFaults(IReadOnlyList<ClientSlot> slots, LiveHistory 
             var frozenFor = ttl * (_random.Next(3) > 0 ? 1.1 + _random.NextDouble() : _random.NextDouble());
             var deadFor = TimeSpan.FromMilliseconds(_random.Next(500));
             await Task.Delay(pause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // On a busy machine, each new process could otherwise be killed before its first commit, and would seem to starve.
+            while (!AimsAtLeases && history.LastTurn(slot.Name) == 0 && !stopping.IsCancellationRequested)
+            {
+                await Task.Delay(50, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
             if (stopping.IsCancellationRequested)
             {
                 return;
