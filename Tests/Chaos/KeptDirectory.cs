@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using AspireRedis.Coordination.Switchover;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.Chaos;
@@ -31,7 +32,8 @@ internal static class KeptDirectory
             Console.Error.WriteLine("Stopped.");
             return 130;
         }
-        catch (Exception e) when (e is TimeoutException or InvalidOperationException or StopWaitingException or HttpRequestException)
+        catch (Exception e) when (e is TimeoutException or InvalidOperationException or StopWaitingException or HttpRequestException
+            or SwitchoverException)
         {
             Console.Error.WriteLine($"{e.Message}\nData and logs are kept in {directory}");
             return 1;

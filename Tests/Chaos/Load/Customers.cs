@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using AspireRedis.Chaos.Checking;
 
 namespace AspireRedis.Chaos.Load;
@@ -161,8 +162,8 @@ internal sealed class Customers(
                 && problem.Contains("\"activeRegion\"", StringComparison.Ordinal);
             // This status 409 means that an earlier attempt is still running, and may yet place the order.
             var isFinal = IsFinal(response.StatusCode) && !problem.Contains("idempotency-key-in-use", StringComparison.Ordinal);
-            history.Answer(instance, ((int)response.StatusCode).ToString(CultureInfo.InvariantCulture),
-                !isFinal && !redirected, Stopwatch.GetElapsedTime(begin));
+            var reason = !isFinal && problem.StartsWith('{') ? $" ({JsonNode.Parse(problem)!["detail"]})" : "";
+            history.Answer(instance, $"{(int)response.StatusCode}{reason}", !isFinal && !redirected, Stopwatch.GetElapsedTime(begin));
             return (isFinal, orderId, redirected);
         }
         // HttpClient throws a bare SocketException if the connection is reset while it is being established.

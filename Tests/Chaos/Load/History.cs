@@ -56,7 +56,7 @@ internal sealed class History(TimeProvider clock)
     public IEnumerable<Answered> AnswersSince(DateTimeOffset since) => _answered.Where(a => a.At >= since);
 
     /// <param name="by">The instance that received the request.</param>
-    /// <param name="answer">The HTTP status, or "timeout" or "disconnected".</param>
+    /// <param name="answer">The HTTP status, with the reason for a failure; or "timeout" or "disconnected".</param>
     /// <param name="failed">Whether the customer has to retry.</param>
     /// <param name="took">The duration of the request.</param>
     public void Answer(Uri by, string answer, bool failed, TimeSpan took)
