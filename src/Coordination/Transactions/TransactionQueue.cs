@@ -33,35 +33,29 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
             _ = call.InContextAsync(() => CommitAsync([call]));
             return;
         }
+        Queue<TransactionCall>? waiting;
         lock (_lock)
         {
-            if (_lines.TryGetValue((lockName, call.Durability), out var waiting))
+            if (_lines.TryGetValue((lockName, call.Durability), out waiting))
             {
                 call.BeginWait(lockName, isCounted: true);
                 waiting.Enqueue(call);
                 return;
             }
-            _lines[(lockName, call.Durability)] = new(0);
+            _lines[(lockName, call.Durability)] = waiting = new(0);
         }
-        _ = ServeAsync((lockName, call.Durability), [call]);
+        _ = ServeAsync((lockName, call.Durability), waiting, [call]);
     }
 
-    private async Task ServeAsync((string, Durability?) line, List<TransactionCall> calls)
+    private async Task ServeAsync((string, Durability?) line, Queue<TransactionCall> waiting, List<TransactionCall> calls)
     {
         while (calls.Count > 0)
         {
-            await calls[0].InContextAsync(() => CommitAsync(calls)).ConfigureAwait(false);
+            await calls[0].InContextAsync(() => CommitAsync(calls, waiting)).ConfigureAwait(false);
             calls = [];
             lock (_lock)
             {
-                var waiting = _lines[line];
-                while (calls.Count < MaxCallsPerCommit && waiting.TryDequeue(out var next))
-                {
-                    if (!next.HasEnded)
-                    {
-                        calls.Add(next);
-                    }
-                }
+                Admit(waiting, calls);
                 if (calls.Count == 0)
                 {
                     _lines.Remove(line);
@@ -70,8 +64,25 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
         }
     }
 
+    /// <summary>Moves as many waiting calls to <paramref name="calls"/> as one commit can take.</summary>
+    private void Admit(Queue<TransactionCall> waiting, List<TransactionCall> calls)
+    {
+        lock (_lock)
+        {
+            while (calls.Count < MaxCallsPerCommit && waiting.TryDequeue(out var next))
+            {
+                if (!next.HasEnded)
+                {
+                    calls.Add(next);
+                }
+            }
+        }
+    }
+
     /// <summary>Runs the calls until each has committed or failed. Never throws.</summary>
-    private async Task CommitAsync(List<TransactionCall> calls)
+    /// <param name="calls">The calls.</param>
+    /// <param name="waiting">The line behind the calls. It joins them when they first get their locks.</param>
+    private async Task CommitAsync(List<TransactionCall> calls, Queue<TransactionCall>? waiting = null)
     {
         HashSet<string> locks = [.. calls[0].Locks];
         for (var conflicts = 0; calls.Count > 0; conflicts++)
@@ -80,7 +91,14 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
             List<TransactionCall> committing = [];
             try
             {
-                var outcome = await TryCommitAsync(calls, locks, commit, committing).ConfigureAwait(false);
+                var held = locks.Count == 0 ? null : await AcquireAsync(calls, locks).ConfigureAwait(false);
+                if (held is not null && waiting is not null)
+                {
+                    // Only once, because new calls may bring new conflicts, which would delay the earlier calls again and again.
+                    Admit(waiting, calls);
+                    waiting = null;
+                }
+                var outcome = await TryCommitAsync(calls, held, commit, committing).ConfigureAwait(false);
                 if (outcome.IsApplied)
                 {
                     committing.ForEach(static call => call.Complete());
@@ -111,10 +129,10 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
         }
     }
 
+    /// <summary>Runs each call once, commits them together, and releases the locks.</summary>
     private async Task<CommitOutcome> TryCommitAsync(
-        List<TransactionCall> calls, HashSet<string> locks, Commit commit, List<TransactionCall> committing)
+        List<TransactionCall> calls, LeaseSet? held, Commit commit, List<TransactionCall> committing)
     {
-        var held = locks.Count == 0 ? null : await AcquireAsync(calls, locks).ConfigureAwait(false);
         try
         {
             commit.Leases.UnionWith(held ?? Enumerable.Empty<ILease>());
