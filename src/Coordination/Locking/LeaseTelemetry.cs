@@ -82,7 +82,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         }
     }
 
-    /// <summary>Reports a caller that waits for a lock inside its own process, behind a caller that is using it.</summary>
+    /// <summary>Reports a caller that waits for another caller in the same process. Redis does not know about this waiter.</summary>
     public Wait BeginWait(string resource, Activity? parent)
     {
         var activity = parent is null ? null : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);

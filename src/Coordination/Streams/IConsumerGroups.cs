@@ -78,7 +78,8 @@ public interface IConsumerGroups
     Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(string stream, int count = 100, CancellationToken cancellationToken = default);
 }
 
-/// <summary>The state of a consumer group. Numbers of events are totals of all partitions, and the other values are maximums.</summary>
+/// <summary>The state of a consumer group.</summary>
+/// <remarks>If the stream has several partitions, each count of events is their sum. Each other value is the highest among them.</remarks>
 /// <param name="Stream">The name of the stream.</param>
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">
