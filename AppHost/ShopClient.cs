@@ -12,7 +12,7 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         ("chair", "Chair", 49.90m, 100), ("table", "Table", 199.00m, 20), ("lamp", "Lamp", 24.50m, 200), ("sofa", "Sofa", 899.00m, 3),
     ];
 
-    // The AppHost records no traces. If it sent its trace context, the services would not record these requests either.
+    // Send no trace headers. The AppHost records no traces, so its headers would stop the services from tracing these requests.
     private static readonly HttpClient s_http = new(new SocketsHttpHandler { ActivityHeadersPropagator = null });
 
     private string Products => $"{shop.UrlOf(ShopService.Inventory)}/products";

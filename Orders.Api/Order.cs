@@ -49,7 +49,7 @@ internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
 /// </summary>
 /// <param name="OrderId">The order id. It cannot be guessed, because anyone who knows it may read the order.</param>
 /// <param name="UserId">
-/// The customer's id; null if the order was deleted or never placed. Only late events still find such an order.
+/// The customer's id; null if the order was deleted or never placed. Such an order is only a placeholder for handling late events.
 /// </param>
 /// <param name="Lines">The ordered products.</param>
 /// <param name="Steps">The history of the order. The last step has the current status.</param>

@@ -39,7 +39,8 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     {
         var (stored, now) = (await tx.GetAsync<Order>(orderId), clock.GetUtcNow());
         var (order, events) = (stored ?? Order.Missing(orderId, now)).On(happened, now);
-        // The event id becomes the Message-ID. It must not change if the loss of a region undoes this step after the email was sent.
+        // The event id becomes the Message-ID. A region failover can undo this step after the email was sent, so the repeated step must
+        // produce the same id.
         Array.ForEach(events, e => tx.Publish(e, eventId: e is EmailRequested ? $"{orderId}-{order.Status}".ToLowerInvariant() : null));
         if (order.Status == stored?.Status)
         {

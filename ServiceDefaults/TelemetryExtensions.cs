@@ -49,7 +49,8 @@ internal static class TelemetryExtensions
         }
     }
 
-    // Probes, the files of the page and its live streams would bury the orders. A SKU may contain a dot.
+    // Skip health probes, static files and live streams, because their traces would make the order traces hard to find.
+    // A SKU may contain a dot.
     private static bool IsWorthATrace(HttpContext context) => !ServiceDefaultsExtensions.IsProbe(context)
         && context.Request.Path.Value is { } path && !path.EndsWith("stream", StringComparison.Ordinal)
         && (path.LastIndexOf('/') > 0 || !(path == "/" || Path.HasExtension(path)));

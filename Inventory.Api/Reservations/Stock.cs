@@ -37,7 +37,8 @@ internal sealed class Stock(IRedisStore store, ILeaseProvider leases, ShopPartit
             return await store.TransactAsync(tx => ReserveAsync(tx, orderId, request.Holder, request.Lines, isDryRun: false),
                 new() { Locks = locks }, cancellationToken);
         }
-        // A transaction stays in one partition, so check all of them first. If this process dies halfway, the timers free the items.
+        // A transaction cannot span partitions, so check the stock in each partition before reserving anything.
+        // If this process dies halfway, the timers free the items.
         await using var held = await leases.AcquireAsync(locks, cancellationToken: cancellationToken);
         var offers = await InEachPartitionAsync(isDryRun: true);
         return Array.Exists(offers, offer => offer.Refusal is not null) ? offers : await InEachPartitionAsync(isDryRun: false);

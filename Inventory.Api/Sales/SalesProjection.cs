@@ -29,7 +29,7 @@ internal sealed class SalesProjection(IRedisStore store) : IEventHandler<OrderPa
         => Task.WhenAll(message.Lines.Select(line => store.TransactAsync(async tx =>
         {
             var sales = await tx.GetAsync<ProductSales>(line.Sku) ?? new(line.Sku, 0);
-            // A handler from before a rebuild may finish late. The rebuild counts its event anyway.
+            // A handler that started before a rebuild may finish late. Skip its update, because the rebuild replays the same event.
             if (context.Epoch >= sales.Epoch)
             {
                 var counted = context.Epoch == sales.Epoch ? sales.UnitsSold : 0;

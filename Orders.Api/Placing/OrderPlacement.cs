@@ -44,7 +44,8 @@ internal static class OrderPlacement
         var (reservation, refusal) = await inventory.ReserveAsync(orderId, request.Lines, http.CallerId());
         if (reservation is null && requests.IsResumed)
         {
-            // An earlier attempt may still be running. Either it has placed the order by now, or this prevents it from doing so.
+            // An earlier attempt may still be running. If it has not placed the order yet, the next call stores the order as cancelled,
+            // so that the earlier attempt can no longer place it.
             await orders.ApplyAsync(orderId, new ReservationOverdue(orderId, request.Lines[0].Sku), http.RequestAborted);
             return await orders.FindAsync(orderId) is { } placed ? Created(placed) : TypedResults.Problem(refusal!);
         }

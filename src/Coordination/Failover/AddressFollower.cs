@@ -10,12 +10,12 @@ namespace AspireRedis.Coordination.Failover;
 /// Follows a failover behind one address, such as the name of a managed service or a Kubernetes Service. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// The address leads to the new primary, but open connections can stay on the old one. The follower therefore asks the server for its role
-/// every two seconds, and after a failed command. If the server has become a replica or does not answer, the follower closes all
+/// The address leads to the new primary, but open connections can stay on the old one. This class therefore checks the server's role
+/// every two seconds and after a failed command. If the server has become a replica or does not answer, this class closes all
 /// connections. Each client then resolves the name again and reconnects.
 /// </remarks>
 /// <param name="inner">The tunnel that the options had before.</param>
-/// <param name="silence">The time after which a server without an answer counts as lost.</param>
+/// <param name="silence">The time to wait for a reply before the server is considered unavailable.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger) : Tunnel
 {

@@ -114,7 +114,7 @@ internal sealed class JobRunner(
         using var activity = CoordinationDiagnostics.ActivitySource.StartActivity($"run {job.Name}");
         activity?.SetTag("redis.job.argument", state.Argument).SetTag("redis.job.occurrence", $"{open.Occurrence:O}")
             .SetTag("redis.job.attempt", open.Failures + 1).SetTag("redis.job.next_run", state.NextRun()?.ToString("O"));
-        // On another thread, so that the alarm also covers a job that blocks its thread.
+        // Run the job on another thread. Otherwise, a job that blocks its thread could not be reported for ignoring cancellation.
         var run = Background.Start(() => Task.Run(async () =>
         {
             Activity.Current = activity;

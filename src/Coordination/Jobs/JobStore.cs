@@ -33,7 +33,9 @@ internal sealed class JobStore(
     public Task<Page<KeyValuePair<string, RecurringJobState>>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
         => store.ListAsync<RecurringJobState>($"{name}:{All}", cursor, cancellationToken: cancellationToken);
 
-    /// <summary>Returns the first jobs of the index <see cref="Due"/> or <see cref="Overdue"/>, without reading their records.</summary>
+    /// <summary>
+    /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not read the records.
+    /// </summary>
     public async Task<(string Id, DateTimeOffset At)[]> FirstAsync(
         string name, string index, int count, CancellationToken cancellationToken)
         => Array.ConvertAll(await storage.ListAsync(

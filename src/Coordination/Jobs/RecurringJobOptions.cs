@@ -12,8 +12,8 @@ public sealed class RecurringJobOptions
     public MissedOccurrences Missed { get; set; }
 
     /// <summary>
-    /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and degrades the health, and
-    /// <see cref="MissedOccurrences.Skip"/> skips the occurrence. Default 1 minute, at least 1 s.
+    /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and the health check reports
+    /// Degraded. With <see cref="MissedOccurrences.Skip"/>, the late occurrence is skipped. Default 1 minute, at least 1 s.
     /// </summary>
     public TimeSpan MaxDelay { get; set; } = TimeSpan.FromMinutes(1);
 

@@ -372,7 +372,9 @@ public sealed class RedisDeployment : IAsyncDisposable
         return connection;
     }
 
-    /// <summary>Waits until a server answers. Then keeps the connection, or replaces it by the connections to a cluster.</summary>
+    /// <summary>
+    /// Waits until a server answers. If the server is part of a cluster, replaces the initial connection with cluster connections.
+    /// </summary>
     private async Task DetectTopologyAsync(ConfigurationOptions options, ILoggerFactory loggers)
     {
         var connection = await Connecting!.ConfigureAwait(false);

@@ -32,8 +32,8 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, bool HasSt
             }
             catch (Exception e) when (e is RedisServerException or RedisCommandException)
             {
-                // Each vendor has its own text for a missing command, so look for the errors of an existing one. A forbidden command counts
-                // as available, so that writes report the missing permission instead of silently becoming less durable.
+                // The "unknown command" error differs between vendors, so match the errors that prove that the command exists. A forbidden
+                // command counts as available, so that writes report the missing permission instead of silently becoming less durable.
                 return e is RedisServerException { Kind: RedisErrorKind.NoPermission }
                     || e.Message.Contains("number of arguments", StringComparison.Ordinal)
                     || e.Message.Contains("replica", StringComparison.Ordinal);

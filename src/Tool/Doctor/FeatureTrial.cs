@@ -111,7 +111,8 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChan
             {
                 Policy = _name, PermitLimit = 2, Window = TimeSpan.FromDays(1), DecisionTimeout = s_bound / 3,
             };
-            // Separate limiters share their limit only through Redis. Several customers put keys from different slots into one call.
+            // Separate limiters share their limit only through Redis. The test uses four limiter keys, so that one Redis call can
+            // contain keys from different cluster slots.
             var leases = await Task.WhenAll(Enumerable.Range(0, 16).Select(async request =>
             {
                 await using var limiter = Get<IRateLimiters>().Create(limit, $"{request % 4}");

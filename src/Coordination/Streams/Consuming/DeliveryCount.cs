@@ -2,7 +2,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>
 /// The number that Redis keeps for each pending entry, and increases with each delivery. It is the only state of an entry that survives a
-/// crash, so its decimal digits record several things. For example, 3001 means three failures and one open delivery.
+/// crash, so its decimal digits record several things. For example, 3001 means three failures and one delivery that has no
+/// result yet.
 /// </summary>
 internal readonly record struct DeliveryCount(long Value)
 {

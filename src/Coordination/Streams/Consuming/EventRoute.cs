@@ -13,7 +13,7 @@ internal sealed record EventRoute(
     string EventName, Func<NameValueEntry[], object> Decode, Func<object, string?>? OrderingKeyOf,
     Func<Delivery, CancellationToken, Task> HandleAsync, Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
 {
-    /// <summary>Creates a route to a handler that each delivery gets from a new service scope.</summary>
+    /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>
     public static EventRoute To<T, THandler>(EventType type, IServiceScopeFactory scopes)
         where T : class
         where THandler : IEventHandler<T>

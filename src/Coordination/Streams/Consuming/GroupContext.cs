@@ -88,7 +88,7 @@ internal sealed record GroupContext(
     /// Runs <paramref name="work"/> every third of MinIdle. One renewal can therefore fail without other instances claiming entries that
     /// are still being handled.
     /// </summary>
-    /// <param name="name">The name of the work in <see cref="GroupFailures"/>.</param>
+    /// <param name="name">The name under which failures of this work are reported to <see cref="GroupFailures"/>.</param>
     /// <param name="work">The work to repeat.</param>
     /// <param name="until">A token that ends the repetition.</param>
     /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>

@@ -27,7 +27,7 @@ internal sealed class Node : IAsyncDisposable
     /// <summary>Gets a value indicating whether the node accepts clients without a password.</summary>
     public bool IsOpen { get; }
 
-    /// <summary>Gets a value indicating whether the last rejected command lacked only a permission.</summary>
+    /// <summary>Gets a value indicating whether the most recent rejection was a permission error (NOPERM).</summary>
     public bool LacksPermission { get; private set; }
 
     /// <param name="address">The address that the node announces.</param>

@@ -30,7 +30,7 @@ internal static class ClusterRules
         new("few-primaries", Severity.Error,
             "A failover needs a majority of the primaries. With fewer than three primaries, the loss of one makes a failover impossible.",
             "add primaries with redis-cli --cluster add-node, then run --cluster rebalance --cluster-use-empty-masters",
-            // A vendor replaces a primary without a vote.
+            // Managed services fail over without a vote among the primaries, so this rule does not apply to them.
             d => !d.IsManaged && d.Cluster?.Nodes.Count(n => n is { IsPrimary: true, Slots.Count: > 0 }) is < LeastPrimaries and var count
                 ? [new Fault("the cluster", string.Create(CultureInfo.InvariantCulture, $"primaries with slots: {count}"))] : []),
     ];
