@@ -24,13 +24,15 @@ internal sealed class ConsumerHealthCheck(
         }
         var data = new Dictionary<string, object>();
         List<string> problems = [.. consumers.Failures];
-        foreach (var (stream, group) in consumers.Registrations)
+        using var timeout = new CancellationTokenSource(s_timeout, clock);
+        using var bound = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        // Ask for all groups at once. Otherwise, an outage would delay the response by one timeout for each group.
+        var queries = consumers.Registrations.Select(own => groups.DescribeAsync(own.Stream, own.Group, bound.Token)).ToList();
+        foreach (var ((stream, group), query) in consumers.Registrations.Zip(queries))
         {
-            using var timeout = new CancellationTokenSource(s_timeout, clock);
-            using var bound = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
             try
             {
-                var status = await groups.DescribeAsync(stream, group, bound.Token).ConfigureAwait(false);
+                var status = await query.ConfigureAwait(false);
                 data[$"{group} of {stream}"] = status is null
                     ? "the group does not exist yet"
                     : string.Create(CultureInfo.InvariantCulture,

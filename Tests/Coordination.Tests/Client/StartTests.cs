@@ -1,0 +1,29 @@
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Puppet.Holding;
+using AspireRedis.Testing;
+using AspireRedis.Topology;
+
+namespace AspireRedis.Coordination.Tests.Client;
+
+/// <summary>Tests hosts that start while they cannot use Redis.</summary>
+public sealed class StartTests
+{
+    // If each handler added a wait of 2 s, this number would exceed the bound of the tests.
+    private const int Many = 30;
+
+    [Fact]
+    public async Task Outage_does_not_delay_the_health_check_once_for_each_group()
+    {
+        await using var host = await TestHost.StartAsync($"127.0.0.1:{PortAllocator.Next()}",
+            redis => Enumerable.Range(0, Many).ToList().ForEach(number => redis.AddHandler<Numbered, Idle>($"g{number}")));
+
+        var health = await host.ConsumerHealthAsync().WaitAsync(Eventually.DefaultBound);
+
+        Assert.Contains($"The state of group g{Many - 1} of events:numbered is unavailable.", health.Description, StringComparison.Ordinal);
+    }
+
+    private sealed class Idle : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}
