@@ -1,6 +1,8 @@
+using System.Collections.Concurrent;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Testing;
+using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;
@@ -33,6 +35,27 @@ public sealed class GroupCreationTests
     }
 
     [Fact]
+    public async Task Group_that_starts_at_the_end_gets_the_events_that_precede_its_late_creation()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        var (topic, handler) = (Numbered.Topic("{late}"), new Recorder());
+        await admin.PublishAsync(topic, new Numbered(0));
+        // Unlike an outage, a missing permission lets the test publish before the group exists.
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-xgroup|create");
+        await using var host = await TestHost.StartAsync($"{own.ConnectionString},user=app,password=secret", redis => redis
+            .ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Recorder>("g", group => group.StartAt = StartPosition.End)
+            .Services.AddSingleton(handler));
+
+        await host.Events.PublishAsync(new Numbered(1));
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "+xgroup|create");
+
+        await Eventually.TrueAsync(
+            async () => await admin.Groups.DescribeAsync("{late}", "g") is { Lag: 0, Pending: 0 }, "the group has caught up");
+        Assert.Equal([1], handler.Numbers);
+    }
+
+    [Fact]
     public async Task A_consumer_needs_no_permission_to_create_a_group_that_exists()
     {
         await using var own = await OwnServers.StartAsync();
@@ -58,6 +81,17 @@ public sealed class GroupCreationTests
         foreach (var reader in clients.Where(c => c.Contains(name, StringComparison.Ordinal)))
         {
             await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", reader.Split(' ')[0]["id=".Length..]);
+        }
+    }
+
+    private sealed class Recorder : IEventHandler<Numbered>
+    {
+        public ConcurrentQueue<int> Numbers { get; } = [];
+
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+        {
+            Numbers.Enqueue(message.Number);
+            return Task.CompletedTask;
         }
     }
 }

@@ -25,6 +25,8 @@ internal sealed class ConsumerGroup(
 
     private readonly GroupConnections _connections = new($"{stream.Name}-{options.Group}-commands");
 
+    private StartPosition _startAt = options.StartAt;
+
     public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
 
     public GroupFailures Failures { get; } = new(options.Group, clock, logger);
@@ -38,6 +40,8 @@ internal sealed class ConsumerGroup(
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(s_startupWait);
+        // If the group is created later, the end of the stream would lie behind the events that were published in the meantime.
+        _startAt = options.StartAt == StartPosition.End ? StartPosition.At(clock.GetUtcNow()) : options.StartAt;
         if (deployment.IsStandby || await TryPrepareAsync(timeout.Token).ConfigureAwait(false) is not null)
         {
             return;
@@ -106,6 +110,7 @@ internal sealed class ConsumerGroup(
         {
             var group = new GroupContext(deployment, stream.Parts[partition], _consumer, options, clock, logger)
             {
+                StartAt = _startAt,
                 Fence = fence,
                 Handlers = handlers,
                 LastTry = lastTry,

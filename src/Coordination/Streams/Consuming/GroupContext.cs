@@ -14,6 +14,9 @@ internal sealed record GroupContext(
     /// <summary>Gets the key of the stream.</summary>
     public string Stream => Part.Key;
 
+    /// <summary>Gets the position at which the group starts to read if it does not exist yet.</summary>
+    public StartPosition StartAt { get; init; }
+
     /// <inheritdoc cref="EventContext.Epoch"/>
     public long Epoch { get; init; }
 

@@ -18,7 +18,7 @@ internal sealed class GroupReader(
 
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
 
-    private StartPosition _startAt = group.Options.StartAt;
+    private StartPosition _startAt = group.StartAt;
     private TimeSpan _pause;
 
     /// <summary>Gets the id of the last new entry that has arrived.</summary>
