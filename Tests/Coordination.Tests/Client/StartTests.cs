@@ -22,8 +22,20 @@ public sealed class StartTests
         Assert.Contains($"The state of group g{Many - 1} of events:numbered is unavailable.", health.Description, StringComparison.Ordinal);
     }
 
-    private sealed class Idle : IEventHandler<Numbered>
+    [Fact]
+    public async Task Outage_does_not_delay_the_start_once_for_each_handler()
     {
+        await using var host = await TestHost.StartAsync($"127.0.0.1:{PortAllocator.Next()}",
+            redis => Enumerable.Range(0, Many).ToList().ForEach(_ => redis.AddChannelHandler<Numbered, Idle>()))
+            .WaitAsync(Eventually.DefaultBound);
+
+        Assert.Contains(host.Log.Lines, line => line.Text.StartsWith("Could not connect to Redis", StringComparison.Ordinal));
+    }
+
+    private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, CancellationToken cancellationToken) => Task.CompletedTask;
+
         public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
     }
 }

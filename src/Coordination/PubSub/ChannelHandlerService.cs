@@ -6,7 +6,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Subscribes a handler for the lifetime of the host. Each call gets the handler from a new service scope.</summary>
 internal sealed class ChannelHandlerService<T, THandler>(
-    IChannels channels, IServiceScopeFactory scopes, TimeProvider clock, ILogger<THandler> logger) : BackgroundService, IChannelHandler<T>
+    RedisDeployment deployment, IChannels channels, IServiceScopeFactory scopes, TimeProvider clock, ILogger<THandler> logger)
+    : BackgroundService, IChannelHandler<T>
     where T : class
     where THandler : IChannelHandler<T>
 {
@@ -20,7 +21,8 @@ internal sealed class ChannelHandlerService<T, THandler>(
     {
         await base.StartAsync(cancellationToken).ConfigureAwait(false);
         // Wait briefly, so that the handler receives the messages that follow the start.
-        await _attempted.Task.WaitAsync(s_startupWait, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _attempted.Task.WaitAsync(deployment.IsDisconnected ? TimeSpan.Zero : s_startupWait, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempted.TrySetResult();
     }
 

@@ -140,6 +140,13 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
     internal Task Connected => Connecting is null ? _cluster?.Cluster.TopologyReady ?? Task.CompletedTask : ConnectOnceAsync();
 
+    /// <summary>
+    /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the start of the host,
+    /// which has already waited for the connection.
+    /// </summary>
+    internal bool IsDisconnected => _cluster is { } cluster ? !cluster.Cluster.TopologyReady.IsCompleted
+        : Connecting is { } own && !(own.IsCompletedSuccessfully && own.Result.IsConnected);
+
     /// <summary>Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.</summary>
     /// <remarks>
     /// In a cluster, get the database again for each command, because slots can move to another shard. A command can fail while the slot of

@@ -42,7 +42,7 @@ internal sealed class ConsumerGroup(
         timeout.CancelAfter(s_startupWait);
         // If the group is created later, the end of the stream would lie behind the events that were published in the meantime.
         _startAt = options.StartAt == StartPosition.End ? StartPosition.At(clock.GetUtcNow()) : options.StartAt;
-        if (deployment.IsStandby || await TryPrepareAsync(timeout.Token).ConfigureAwait(false) is not null)
+        if (deployment.IsStandby || deployment.IsDisconnected || await TryPrepareAsync(timeout.Token).ConfigureAwait(false) is not null)
         {
             return;
         }
