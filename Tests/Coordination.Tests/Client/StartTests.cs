@@ -32,6 +32,16 @@ public sealed class StartTests
         Assert.Contains(host.Log.Lines, line => line.Text.StartsWith("Could not connect to Redis", StringComparison.Ordinal));
     }
 
+    [Fact]
+    public async Task Warning_at_the_start_names_a_wrong_password()
+    {
+        await using var redis = await ManagedRedis.StartAsync("tokens");
+
+        await using var host = await TestHost.StartAsync($"{redis.ConnectionString},password=wrong");
+
+        Assert.Contains(host.Log.Lines, line => line.Text.Contains("The client keeps trying. WRONGPASS", StringComparison.Ordinal));
+    }
+
     private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>
     {
         public Task HandleAsync(Numbered message, CancellationToken cancellationToken) => Task.CompletedTask;

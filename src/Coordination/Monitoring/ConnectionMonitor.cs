@@ -44,8 +44,9 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (!connection.IsConnected && !deployment.IsCluster)
         {
             logger.LogWarning(
-                "Could not connect to Redis at {Nodes}. The client keeps trying. If this continues, check the connection string.",
-                string.Join(", ", connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString)));
+                "Could not connect to Redis at {Nodes}. The client keeps trying. {Reason}",
+                string.Join(", ", connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString)),
+                deployment.Primaries is [{ Diagnosis: { } cause }] ? cause.Message : "If this continues, check the connection string.");
         }
     }
 

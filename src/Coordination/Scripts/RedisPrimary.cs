@@ -91,6 +91,9 @@ internal sealed class RedisPrimary(
         }
     }
 
+    /// <summary>Gets the TLS or authentication error that prevents the connection; null if none is known.</summary>
+    public Exception? Diagnosis => _diagnosis;
+
     /// <summary>Gets the zero-based index of the shard.</summary>
     public int Index => index;
 
