@@ -42,6 +42,16 @@ public sealed class StartTests
         Assert.Contains(host.Log.Lines, line => line.Text.Contains("The client keeps trying. WRONGPASS", StringComparison.Ordinal));
     }
 
+    [Fact]
+    public async Task Database_number_for_a_detected_cluster_ends_the_start()
+    {
+        await using var redis = await ManagedRedis.StartAsync("elasticache-serverless");
+
+        var thrown = await Assert.ThrowsAsync<ArgumentException>(() => TestHost.StartAsync($"redis://{redis.ConnectionString}/1"));
+
+        Assert.Contains("a database other than 0", thrown.Message, StringComparison.Ordinal);
+    }
+
     private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>
     {
         public Task HandleAsync(Numbered message, CancellationToken cancellationToken) => Task.CompletedTask;

@@ -34,6 +34,10 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         }
         var connection = await connecting.ConfigureAwait(false);
         await deployment.Connected.WaitAsync(s_startupWait, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (deployment.Refusal is { } refusal)
+        {
+            throw refusal;
+        }
         if (deployment.IsCluster)
         {
             // The cluster client logs its own connections.

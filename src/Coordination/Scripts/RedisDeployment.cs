@@ -134,6 +134,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the task that opens the shared connection; null for a cluster or an existing connection.</summary>
     internal Task<ConnectionMultiplexer>? Connecting { get; }
 
+    /// <summary>Gets the reason why the options do not fit the cluster that was detected; null if there is none.</summary>
+    internal Exception? Refusal => _refusal;
+
     /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
     internal Task SlotMapChanged => _cluster!.Cluster.SlotMapChanged;
 
