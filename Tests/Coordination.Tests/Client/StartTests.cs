@@ -52,6 +52,17 @@ public sealed class StartTests
         Assert.Contains("a database other than 0", thrown.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Database_that_does_not_exist_ends_the_start()
+    {
+        await using var own = await OwnServers.StartAsync();
+
+        var thrown = await Assert.ThrowsAsync<NotSupportedException>(
+            () => TestHost.StartAsync($"{own.ConnectionString},defaultDatabase=99"));
+
+        Assert.Contains("database", thrown.Message, StringComparison.Ordinal);
+    }
+
     private sealed class Idle : IEventHandler<Numbered>, IChannelHandler<Numbered>
     {
         public Task HandleAsync(Numbered message, CancellationToken cancellationToken) => Task.CompletedTask;

@@ -36,7 +36,7 @@ public sealed class ManagedServiceTests
     [InlineData("tokens", "")]
     [InlineData("tokens-cluster", "durability Replica: .*0 of 1.*")]
     [InlineData("redis-6", "start: The server runs Redis 6.0.14, .*")]
-    [InlineData("no-streams", "start: The server has no streams .*")]
+    [InlineData("no-streams", "start: This library needs streams, .*unknown command.*")]
     public Task Each_feature_works_or_names_what_is_missing_on_the_other_services(string profile, string missing)
         => TryAsync(profile, missing);
 

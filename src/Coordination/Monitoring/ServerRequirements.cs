@@ -25,9 +25,9 @@ internal sealed class ServerRequirements(RedisDeployment deployment, Durability 
         {
             throw new NotSupportedException($"The server runs Redis {version}, but this library needs Redis 7.0 or newer, or Valkey.");
         }
-        if (!capabilities.HasStreams)
+        if (capabilities.StreamsError is { } error)
         {
-            throw new NotSupportedException("The server has no streams (the command XADD), but this library needs them.");
+            throw new NotSupportedException($"This library needs streams, but the server rejects the command XADD: {error}");
         }
         var missing = durability != Durability.Memory && !capabilities.HasWait ? ServerCapabilities.NoWait
             : durability != Durability.Fsync ? null

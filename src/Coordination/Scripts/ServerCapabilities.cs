@@ -6,29 +6,29 @@ namespace AspireRedis.Coordination;
 /// <summary>The commands that a server offers. Managed services leave some out; see docs/managed-redis.md. Immutable.</summary>
 /// <param name="HasRole">Whether the server has <c>ROLE</c>, which lists the replicas.</param>
 /// <param name="HasWait">Whether the server has <c>WAIT</c>, which durable writes need.</param>
-/// <param name="HasStreams">Whether the server has streams.</param>
-internal sealed record ServerCapabilities(bool HasRole, bool HasWait, bool HasStreams)
+/// <param name="StreamsError">The error with which the server rejects <c>XADD</c>; null if it has streams.</param>
+internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? StreamsError)
 {
     /// <summary>The reason why a server without <c>WAIT</c> supports only <see cref="Durability.Memory"/>.</summary>
     public const string NoWait = "the server does not offer the command WAIT. Use the level Memory.";
 
     /// <summary>Gets the capabilities of a server that the user operates.</summary>
-    public static ServerCapabilities All { get; } = new(true, true, true);
+    public static ServerCapabilities All { get; } = new(true, true, null);
 
     /// <summary>Tries each command in a way that changes nothing.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public static async Task<ServerCapabilities> ReadAsync(RedisPrimary primary)
     {
-        var has = await Task.WhenAll(HasAsync("ROLE"), HasAsync("WAIT", 0, 1), HasAsync("XADD")).ConfigureAwait(false);
-        return new(has[0], has[1], has[2]);
+        var errors = await Task.WhenAll(ErrorOfAsync("ROLE"), ErrorOfAsync("WAIT", 0, 1), ErrorOfAsync("XADD")).ConfigureAwait(false);
+        return new(errors[0] is null, errors[1] is null, errors[2]);
 
-        async Task<bool> HasAsync(string command, params object[] arguments)
+        async Task<string?> ErrorOfAsync(string command, params object[] arguments)
         {
             try
             {
                 await primary.RunAsync(database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster), repeatable: true)
                     .AsReadAsync().ConfigureAwait(false);
-                return true;
+                return null;
             }
             catch (Exception e) when (e is RedisServerException or RedisCommandException)
             {
@@ -36,7 +36,7 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, bool HasSt
                 // command counts as available, so that writes report the missing permission instead of silently becoming less durable.
                 return e is RedisServerException { Kind: RedisErrorKind.NoPermission }
                     || e.Message.Contains("number of arguments", StringComparison.Ordinal)
-                    || e.Message.Contains("replica", StringComparison.Ordinal);
+                    || e.Message.Contains("replica", StringComparison.Ordinal) ? null : e.Message;
             }
         }
     }
