@@ -37,6 +37,12 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         Assert.Equal(Enumerable.Range(0, 20), group.Received.Numbers());
     }
 
+    [Theory]
+    [InlineData(2, null)]
+    [InlineData(null, 100.0)]
+    public Task Full_server_is_drained_by_a_group_with_a_limit(int? concurrency, double? rate)
+        => DrainAsync(new() { Group = "g", MaxGroupConcurrency = concurrency, MaxGroupRate = rate }, _ => Task.CompletedTask);
+
     [Fact]
     public async Task Overdue_events_count_as_lag_and_can_be_listed()
     {
@@ -115,5 +121,23 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
 
         await Eventually.TrueAsync(() => group.Received.Count == 384, "all events are handled");
         Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);
+    }
+
+    /// <summary>Fills a server, and waits until a group has handled all its events.</summary>
+    private static async Task DrainAsync(ConsumerGroupOptions options, Func<IRedisStore, Task> handleAsync)
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("{full}");
+        var store = client.StoreOf(topic);
+        await client.PublishAsync(topic, new Numbered(0));
+        await client.AppendNumbersAsync("{full}", 1, 19);
+        await client.Groups.CreateAsync("{full}", "g", StartPosition.Beginning);
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) => handleAsync(store));
+
+        await Eventually.TrueAsync(
+            async () => await client.Groups.DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 }, "all events are handled");
     }
 }

@@ -91,6 +91,9 @@ public sealed record LeaseOptions
     /// <summary>Gets the number of permits to take from a concurrency limit.</summary>
     internal int Weight { get; set; } = 1;
 
+    /// <summary>Gets a value indicating whether a full Redis must grant the lease, because its holder frees memory.</summary>
+    internal bool EvenIfFull { get; init; }
+
     internal void Validate()
     {
         if (Durability == Durability.Region)

@@ -11,9 +11,10 @@ namespace AspireRedis.Coordination;
 internal sealed class LeaseScript
 {
     private static readonly RedisScript s_exclusive = RedisScript.Load<LeaseScript>("lease", repeatable: true);
-    // ZREM changes nothing here. After it, Redis accepts the other writes even if its memory is full.
-    private static readonly RedisScript s_evenIfFull = s_exclusive.Wrap("redis.call('ZREM', KEYS[2], '')", "");
     private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits", repeatable: true);
+    // These commands change nothing here. After them, Redis accepts the other writes even if its memory is full.
+    private static readonly RedisScript s_exclusiveIfFull = s_exclusive.Wrap("redis.call('ZREM', KEYS[2], '')", "");
+    private static readonly RedisScript s_permitsIfFull = s_permits.Wrap("redis.call('ZREM', KEYS[1], '')", "");
     private static readonly TimeSpan s_regionRetryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RedisDeployment _deployment;
@@ -22,6 +23,7 @@ internal sealed class LeaseScript
     private readonly int _limit;
     // Combines concurrent calls into one request. permits.lua does not support this.
     private readonly ScriptGroup? _group;
+    private readonly ScriptGroup? _groupIfFull;
 
     private LeaseScript(RedisDeployment deployment, RedisScript script)
     {
@@ -31,10 +33,9 @@ internal sealed class LeaseScript
 
     /// <summary>Initializes a new instance for leases with a single holder.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
-    /// <param name="evenIfFull">true for leases that a full Redis must grant, because their holders free memory.</param>
-    public LeaseScript(RedisDeployment deployment, bool evenIfFull = false)
-        : this(deployment, evenIfFull ? s_evenIfFull : s_exclusive)
-        => _group = new ScriptGroup(Script);
+    public LeaseScript(RedisDeployment deployment)
+        : this(deployment, s_exclusive)
+        => (_group, _groupIfFull) = (new(s_exclusive), new(s_exclusiveIfFull));
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
@@ -97,22 +98,26 @@ internal sealed class LeaseScript
     public ValueTask<RedisResult> RunAsync(string operation, LeaseWaiter waiter, bool enqueue = true)
     {
         var arguments = Arguments(operation, waiter, enqueue);
-        return _deployment.PrimaryOf(waiter.Keys).Guard is { } guard ? RunInRegionAsync(guard, waiter.Keys, arguments)
-            : SendAsync(waiter.Keys, arguments);
+        return _deployment.PrimaryOf(waiter.Keys).Guard is { } guard ? RunInRegionAsync(guard, waiter, arguments)
+            : SendAsync(waiter, arguments);
     }
 
-    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments)
-        => _group?.CallAsync(_deployment, keys, arguments) ?? _deployment.PrimaryOf(keys).EvaluateAsync(Script, keys, arguments);
+    private ValueTask<RedisResult> SendAsync(LeaseWaiter waiter, RedisValue[] arguments)
+    {
+        var (keys, evenIfFull) = (waiter.Keys, waiter.Options.EvenIfFull);
+        return (evenIfFull ? _groupIfFull : _group)?.CallAsync(_deployment, keys, arguments)
+            ?? _deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? s_permitsIfFull : s_permits, keys, arguments);
+    }
 
     /// <summary>Sends a call. Retries it while a planned switchover between regions briefly blocks new leases.</summary>
-    private async ValueTask<RedisResult> RunInRegionAsync(IWriteGuard guard, RedisKey[] keys, RedisValue[] arguments)
+    private async ValueTask<RedisResult> RunInRegionAsync(IWriteGuard guard, LeaseWaiter waiter, RedisValue[] arguments)
     {
         var start = Stopwatch.GetTimestamp();
         while (true)
         {
             try
             {
-                return await SendAsync(keys, arguments).ConfigureAwait(false);
+                return await SendAsync(waiter, arguments).ConfigureAwait(false);
             }
             catch (RedisServerException e) when (guard.IsHandingOver(e) && Stopwatch.GetElapsedTime(start) < RedisPrimary.RetryTimeout)
             {

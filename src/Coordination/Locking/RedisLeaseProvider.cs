@@ -31,12 +31,11 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     {
     }
 
-    internal RedisLeaseProvider(
-        RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger, bool evenIfFull = false)
+    internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
     {
         ArgumentNullException.ThrowIfNull(deployment);
         _queue = new LeaseQueue(
-            deployment, new LeaseScript(deployment, evenIfFull), clock ?? TimeProvider.System,
+            deployment, new LeaseScript(deployment), clock ?? TimeProvider.System,
             new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance),
             shared ?? (_ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()))));
     }

@@ -49,7 +49,7 @@ internal sealed class ConcurrencyRateLimiter(
 
     private async Task<RateLimitDecision> AcquireAsync(int permits, TimeSpan wait, CancellationToken cancellationToken)
     {
-        var options = new LeaseOptions { Ttl = limit.LeaseTtl, WaitTimeout = wait, Weight = permits };
+        var options = new LeaseOptions { Ttl = limit.LeaseTtl, WaitTimeout = wait, Weight = permits, EvenIfFull = limit.EvenIfFull };
         var lease = await leases.TryAcquireAsync(Key, options, cancellationToken).ConfigureAwait(false);
         return lease is null ? default
             // For concurrency limits, the script returns the number of remaining permits in this field.

@@ -56,6 +56,12 @@ public abstract record RedisRateLimit
     /// <summary>Gets the time it takes to replenish all permits; null for a concurrency limit.</summary>
     internal abstract TimeSpan? Span { get; }
 
+    /// <summary>
+    /// Gets a value indicating whether a full Redis must grant permits, because their holders free memory. Only token buckets and
+    /// concurrency limits support this.
+    /// </summary>
+    internal bool EvenIfFull { get; init; }
+
     /// <summary>Gets the number of permits that this process allows while Redis is unavailable.</summary>
     internal int LocalPermits => Math.Max(1, (int)(MaxPermits * LocalShare));
 

@@ -46,7 +46,7 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
         limit with
         {
             QueueLimit = options.MaxConcurrency, QueueTimeout = TimeSpan.FromDays(1), DecisionTimeout = RedisPrimary.RetryTimeout,
-            WhenUnavailable = UnavailableBehavior.Refuse,
+            WhenUnavailable = UnavailableBehavior.Refuse, EvenIfFull = true,
         }, options.Group);
 
     private static async ValueTask<RateLimitLease?> AcquireAsync(RateLimiter? limiter, CancellationToken cancellationToken)

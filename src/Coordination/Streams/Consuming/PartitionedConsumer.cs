@@ -40,11 +40,11 @@ internal sealed class PartitionedConsumer(
     private readonly TimeSpan _interval = TimeSpan.FromSeconds(Math.Min(options.MinIdle.TotalSeconds / 3, 5));
     private readonly string _instance = Guid.NewGuid().ToString("N");
     private readonly Dictionary<int, Share> _shares = [];
-    private readonly LeaseOptions _lease = new() { Ttl = options.MinIdle, WaitTimeout = Timeout.InfiniteTimeSpan };
+    private readonly LeaseOptions _lease = new() { Ttl = options.MinIdle, WaitTimeout = Timeout.InfiniteTimeSpan, EvenIfFull = true };
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        var leases = new RedisLeaseProvider(deployment, null, clock, null, evenIfFull: true);
+        var leases = new RedisLeaseProvider(deployment, clock);
         await using var leasesScope = leases.ConfigureAwait(false);
         try
         {
