@@ -44,6 +44,10 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         => DrainAsync(new() { Group = "g", MaxGroupConcurrency = concurrency, MaxGroupRate = rate }, _ => Task.CompletedTask);
 
     [Fact]
+    public Task Full_server_is_drained_by_a_handler_that_writes_a_new_type()
+        => DrainAsync(new() { Group = "g" }, store => store.WriteAsync(tx => tx.Set("a", new Numbered(1))));
+
+    [Fact]
     public async Task Overdue_events_count_as_lag_and_can_be_listed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
