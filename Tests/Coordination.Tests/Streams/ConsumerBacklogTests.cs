@@ -48,6 +48,10 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         => DrainAsync(new() { Group = "g" }, store => store.WriteAsync(tx => tx.Set("a", new Numbered(1))));
 
     [Fact]
+    public Task Full_server_is_drained_by_a_handler_whose_transaction_needs_a_lock()
+        => DrainAsync(new() { Group = "g" }, store => store.WriteAsync(tx => tx.Delete<Numbered>("a"), new() { Locks = ["lock:a"] }));
+
+    [Fact]
     public async Task Overdue_events_count_as_lag_and_can_be_listed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

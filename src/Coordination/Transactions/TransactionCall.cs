@@ -42,6 +42,9 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
 
     public bool HasEnded => Volatile.Read(ref _hasEnded);
 
+    /// <summary>Gets a value indicating whether an event handler has made the call. A full Redis accepts such calls.</summary>
+    public bool IsOfHandler => Steps is Delivery;
+
     /// <summary>Gets the number of times that the function has started.</summary>
     public int Runs { get; private set; }
 
@@ -160,7 +163,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         if (_isCommitting)
         {
             commit.Add(run.Transaction);
-            commit.IsOfHandler |= Steps is Delivery;
+            commit.IsOfHandler |= IsOfHandler;
         }
         return _isCommitting;
     }

@@ -163,7 +163,9 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
         calls[0].EndWait();
         calls.ForEach(call => call.BeginWait(names, isCounted: call != calls[0]));
         var timeout = TimeSpan.FromTicks(Math.Max(0, calls.Max(call => call.TimeLeft.Ticks)));
-        return leases.AcquireAsync(locks, new LeaseOptions { Ttl = s_lockTtl, WaitTimeout = timeout, OnlyFencedWrites = true })
-            .AsReadAsync();
+        return leases.AcquireAsync(locks, new LeaseOptions
+        {
+            Ttl = s_lockTtl, WaitTimeout = timeout, OnlyFencedWrites = true, EvenIfFull = calls.Exists(static call => call.IsOfHandler),
+        }).AsReadAsync();
     }
 }
