@@ -123,6 +123,25 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : IClassFixture<Re
         Assert.Equal(request.TraceId.ToString(), letter.TraceId);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Handler_that_returns_because_it_was_cancelled_has_not_handled_its_event(bool hasTimeout)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var stream = $"{{returning-{hasTimeout}}}";
+        await client.AppendNumbersAsync(stream, 0, 1);
+        await using (var group = new RunningGroup<Numbered>(client, Numbered.Topic(stream),
+            hasTimeout ? new() { Group = "g", MaxDeliveries = 1, HandlerTimeout = s_soon } : new() { Group = "g", DrainTimeout = s_soon },
+            (_, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token))))
+        {
+            await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is delivered");
+        }
+
+        var status = (await client.Groups.DescribeAsync(stream, "g"))!;
+        Assert.Equal(hasTimeout ? (1L, 0L) : (0L, 1L), (status.DeadLetters, status.Pending));
+    }
+
     [Fact]
     public async Task Shutdown_that_cancels_a_handler_does_not_count()
     {

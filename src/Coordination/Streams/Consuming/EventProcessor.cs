@@ -236,7 +236,17 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
     {
-        return group.Options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : handlerAsync(delivery, drained);
+        return group.Options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : CallWithAsync(drained);
+
+        async Task CallWithAsync(CancellationToken token)
+        {
+            await handlerAsync(delivery, token).ConfigureAwait(false);
+            if (!delivery.IsAcknowledged)
+            {
+                // A handler may return normally when it is cancelled, and leave its work unfinished.
+                token.ThrowIfCancellationRequested();
+            }
+        }
 
         // This method waits even for a handler that ignores the token. A retry beside it could break the order of events.
         async Task CallWithinAsync(TimeSpan limit)
@@ -246,7 +256,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             using var reporting = timeout.Token.Register(() => group.Report(Work, Overdue(null), LogLevel.Warning));
             try
             {
-                await handlerAsync(delivery, either.Token).ConfigureAwait(false);
+                await CallWithAsync(either.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
             {
