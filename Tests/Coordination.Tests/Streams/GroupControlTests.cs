@@ -79,6 +79,22 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task Pause_applies_to_partitions_in_which_the_group_is_created_later()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("half", 2);
+        var (groups, first, second) = (client.GroupsOf(topic), topic.Type.Stream.Parts[0], topic.Type.Stream.Parts[1]);
+        Assert.False(await groups.PauseAsync("half", "g"));
+        await RedisConsumerGroups.CreateAsync(client.Deployment, first, "g", StartPosition.Beginning, default);
+        Assert.False((await groups.DescribeAsync("half", "g"))!.IsPaused);
+
+        Assert.True(await groups.PauseAsync("half", "g"));
+
+        await groups.CreateAsync("half", "g", StartPosition.Beginning);
+        Assert.True((await RedisConsumerGroups.DescribeAsync(client.Deployment, second, "g", default))!.IsPaused);
+    }
+
+    [Fact]
     public async Task Instances_share_the_concurrency_limit()
     {
         await using var first = await TestClient.ConnectAsync(redis.ConnectionString);

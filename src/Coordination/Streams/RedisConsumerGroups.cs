@@ -36,8 +36,9 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
     public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
         => ChangeAsync(stream, group, "delete", cancellationToken);
 
-    public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => ChangeAsync(stream, group, "pause", cancellationToken);
+    public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null
+            && await ChangeAsync(stream, group, "pause", cancellationToken).ConfigureAwait(false);
 
     public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default)
         => ChangeAsync(stream, group, "resume", cancellationToken);

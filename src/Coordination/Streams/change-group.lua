@@ -2,18 +2,19 @@
 -- The operations are create, delete, pause and resume. Returns 0 if the group already exists (create) or does not exist (all others).
 --@include find-group
 local operation = ARGV[2]
-if (operation == 'create') == (info ~= nil) then return 0 end
 if operation == 'create' then
+  if info then return 0 end
   redis.call('XGROUP', 'CREATE', KEYS[1], name, ARGV[4], 'MKSTREAM')
   return 1
 end
+-- A group may exist only in other partitions so far. Its pause must apply here too.
 -- After this write, Redis accepts the others even if its memory is full.
 redis.call('HDEL', KEYS[2], 'paused')
 if operation == 'pause' then
   redis.call('HSET', KEYS[2], 'paused', 1)
-elseif operation == 'delete' then
+elseif operation == 'delete' and info then
   redis.call('XGROUP', 'DESTROY', KEYS[1], name)
 end
 -- Consumers also poll, so a missing permission only delays them.
 redis.pcall('PUBLISH', ARGV[3], 'state')
-return 1
+return info and 1 or 0
