@@ -68,6 +68,19 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task Restart_at_a_future_time_skips_no_new_event()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{future}", 0, 3);
+        await client.Groups.CreateAsync("{future}", "g", StartPosition.Beginning);
+
+        await client.Groups.RestartAsync("{future}", "g", StartPosition.At(DateTimeOffset.UtcNow.AddHours(2)));
+
+        await client.AppendNumbersAsync("{future}", 3, 1);
+        Assert.Equal(1, (await client.Groups.DescribeAsync("{future}", "g"))!.Lag);
+    }
+
+    [Fact]
     public async Task Restart_is_refused_if_one_partition_lacks_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -57,7 +57,7 @@ public interface IConsumerGroups
     /// </remarks>
     /// <param name="stream">The name of the stream.</param>
     /// <param name="group">The name of the group.</param>
-    /// <param name="from">The position at which the group starts to read in each partition.</param>
+    /// <param name="from">The position at which the group starts to read in each partition. A future time means the end.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The new epoch.</returns>
     /// <exception cref="InvalidOperationException">

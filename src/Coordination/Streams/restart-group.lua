@@ -1,15 +1,18 @@
 -- Replaces a group with one of a higher epoch. KEYS: stream, state of the group. ARGV: group, the id after which the new group reads, its
 -- epoch or 0 to change nothing, the channel that wakes consumers. Returns the epoch before the call, or -1 if entries are missing.
 --@include find-group
-if ARGV[2] ~= '$' and redis.call('EXISTS', KEYS[1]) == 1 then
+local after = ARGV[2]
+if after ~= '$' and redis.call('EXISTS', KEYS[1]) == 1 then
   local stream = fields_of(redis.call('XINFO', 'STREAM', KEYS[1]))
   -- Redis does not record the last trimmed id. It is known only to be lower than the id of the first remaining entry.
   local first = stream['first-entry'] and stream['first-entry'][1] or stream['last-generated-id']
   local may_be_missing = id_before(ARGV[2], first) or id_before(ARGV[2], stream['max-deleted-entry-id'])
   if stream['entries-added'] > stream['length'] and may_be_missing then return -1 end
+  -- With a position in the future, the group would silently skip new events until then.
+  if id_before(stream['last-generated-id'], after) then after = '$' end
 end
 if tonumber(ARGV[3]) > epoch then
-  redis.call('XGROUP', 'CREATE', KEYS[1], ARGV[1] .. '#' .. ARGV[3], ARGV[2], 'MKSTREAM')
+  redis.call('XGROUP', 'CREATE', KEYS[1], ARGV[1] .. '#' .. ARGV[3], after, 'MKSTREAM')
   redis.call('HSET', KEYS[2], 'epoch', ARGV[3])
   redis.call('XGROUP', 'DESTROY', KEYS[1], name)
   redis.pcall('PUBLISH', ARGV[4], 'state')
