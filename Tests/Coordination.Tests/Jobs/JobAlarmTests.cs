@@ -33,6 +33,23 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
+    public async Task Occurrence_that_keeps_being_interrupted_is_reported_until_it_succeeds()
+    {
+        var isDown = true;
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (_, _) => Volatile.Read(ref isDown) ? throw new RedisUnavailableException(new IOException()) : Task.CompletedTask,
+        };
+        var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.MaxDelay) = (TimeSpan.Zero, TimeSpan.FromDays(1)));
+
+        await scene.AdvanceUntilAsync(instance.IsDegradedAsync, "the health is degraded");
+
+        Assert.True(scene.Runs.Count >= 5);
+        Volatile.Write(ref isDown, false);
+        await scene.AdvanceUntilAsync(async () => !await instance.IsDegradedAsync(), "the health recovers");
+    }
+
+    [Fact]
     public async Task Skip_tolerates_a_short_delay_and_reports_a_long_one()
     {
         using var telemetry = new Telemetry();

@@ -43,7 +43,8 @@ internal sealed class JobScheduler(
                     Start([.. due.Where(entry => entry.At <= now).Select(entry => entry.Id)], stopping, abort.Token);
                     var late = await store.FirstAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
                     overdue.Set(string.Join(", ", late.Where(entry => entry.At <= now).Select(entry => entry.Id)) is { Length: > 0 } ids
-                        ? $"These jobs are overdue, or have not succeeded since an occurrence was skipped or given up: {ids}." : null);
+                        ? "These jobs are overdue, keep being interrupted, or have not succeeded since an occurrence was skipped or given "
+                            + $"up: {ids}." : null);
                     sleep = due.Concat(late).Select(entry => entry.At > now ? entry.At - now : RecurringJobState.CheckInterval)
                         .Append(store.IdleInterval).Min();
                 }

@@ -16,6 +16,9 @@ internal sealed class RecurringJobState
     /// </summary>
     public const int MaxCrashes = 5;
 
+    /// <summary>The number of interruptions from which an occurrence degrades the health. It is still repeated.</summary>
+    public const int AlarmingInterruptions = 5;
+
     /// <summary>The interval at which the other instances check a running job.</summary>
     public static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
@@ -56,8 +59,9 @@ internal sealed class RecurringJobState
     public DateTimeOffset? DueAt(DateTimeOffset now) => Open is null ? RequestedAt ?? NextRun() : Open.RetryAt ?? now + CheckInterval;
 
     /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
-    public DateTimeOffset? AlarmAt(RecurringJobOptions options) => HasDropped && !IsPaused ? DateTimeOffset.UnixEpoch
-        : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.MaxDelay;
+    public DateTimeOffset? AlarmAt(RecurringJobOptions options)
+        => (HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions ? DateTimeOffset.UnixEpoch
+            : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.MaxDelay;
 
     public RecurringJobStatus ToStatus() => new(Name, Argument, Cron, TimeZone, IsPaused, NextRun(),
         Open is { Token: not 0 } ? [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History] : History);
@@ -106,6 +110,7 @@ internal sealed class RecurringJobState
             return;
         }
         open.Failures += result.Outcome == RecurringJobOutcome.Failed ? 1 : 0;
+        open.Interruptions += result.Outcome == RecurringJobOutcome.Interrupted ? 1 : 0;
         var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= (open.IsRequested ? 1 : options.MaxAttempts);
         var outcome = result.Outcome == RecurringJobOutcome.Succeeded ? result.Outcome
             : open.IsCancelled ? RecurringJobOutcome.Cancelled
@@ -186,6 +191,8 @@ internal sealed class OpenOccurrence
     public Guid? FailedOn { get; set; }
 
     public int Failures { get; set; }
+
+    public int Interruptions { get; set; }
 
     public int Crashes { get; set; }
 }
