@@ -22,6 +22,9 @@ public sealed class OneAddressTests(ITestOutputHelper output)
     [InlineData("silent")]
     public Task Work_resumes_after_a_failover(string mode) => FailOverAsync(mode);
 
+    [Fact]
+    public Task Work_resumes_although_the_old_primary_hides_its_role() => FailOverAsync("keep", "redis-cloud-essentials");
+
     [Theory]
     [Trait("Category", "Long")]
     [InlineData("drop")]
@@ -121,9 +124,9 @@ public sealed class OneAddressTests(ITestOutputHelper output)
         Assert.Equal(gaps, _listener.Gaps);
     }
 
-    private async Task FailOverAsync(string mode)
+    private async Task FailOverAsync(string mode, string profile = "elasticache")
     {
-        await using var redis = await ManagedRedis.StartAsync("elasticache");
+        await using var redis = await ManagedRedis.StartAsync(profile);
         await using var app = await StartAsync(redis);
         var (events, channels) = (app.Services.GetRequiredService<IEventPublisher>(), app.Services.GetRequiredService<IChannels>());
         await using var subscription = await channels.SubscribeAsync(_listener);

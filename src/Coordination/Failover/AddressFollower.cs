@@ -28,9 +28,16 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
     // A client may connect to a replica on purpose. It stays there until it has seen a primary, or one of its commands has failed.
     private volatile bool _needsPrimary;
 
+    // Some servers do not report their role, or always claim to be the primary. Only a rejected write then shows the demotion.
+    private volatile bool _hasRejectedWrite;
+
     /// <summary>Checks the server immediately. Call this when a command has failed.</summary>
-    public void Refresh()
+    public void Refresh(Exception failure)
     {
+        if (failure is RedisServerException { Kind: RedisErrorKind.ReadOnly })
+        {
+            _hasRejectedWrite = true;
+        }
         _needsPrimary = true;
         Volatile.Read(ref _failed).TrySetResult();
     }
@@ -41,6 +48,11 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
         for (string? problem = null; ;)
         {
             await Task.Delay(s_pause, stopping).ConfigureAwait(false);
+            if (problem is not null || !connection.IsConnected)
+            {
+                // The rejections so far may have come through connections that are now closed.
+                _hasRejectedWrite = false;
+            }
             await Task.WhenAny(_failed.Task, Task.Delay(problem is null ? s_interval - s_pause : TimeSpan.Zero, stopping))
                 .ConfigureAwait(false);
             Volatile.Write(ref _failed, new(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -90,7 +102,7 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
             await ((Task)reply).WaitAsync(silence, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             // If this process was suspended, the reply has arrived, but has not been read yet.
             var info = await reply.WaitAsync(s_pause, stopping).ConfigureAwait(false);
-            return NodeFields.OfInfo((string)info!).Find("role") == "slave" ? Demoted : null;
+            return NodeFields.OfInfo((string)info!).Find("role") == "slave" || _hasRejectedWrite ? Demoted : null;
         }
         catch (TimeoutException)
         {

@@ -181,7 +181,7 @@ internal sealed class RedisPrimary(
     /// </summary>
     public void ReportFailure(Exception failure)
     {
-        Address?.Refresh();
+        Address?.Refresh(failure);
         if (Source is { } source && (RedisFailure.IsOnOtherNode(failure) || RedisFailure.IsUnblocked(failure)))
         {
             source.Refresh();
