@@ -33,7 +33,9 @@ public static class RedisClientBuilderExtensions
     /// </item>
     /// <item><c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>.</item>
     /// <item><c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.</item>
-    /// <item><c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck.</item>
+    /// <item>
+    /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck or has just failed.
+    /// </item>
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
     /// <para>

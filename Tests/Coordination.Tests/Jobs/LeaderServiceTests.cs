@@ -80,6 +80,23 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
+    public async Task Service_that_fails_degrades_health_until_it_keeps_running()
+    {
+        var log = new Log { Run = attempt => attempt == 1 ? throw new IOException("no database") : Task.CompletedTask };
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        await using var instance = await StartAsync("failing", log, clock);
+
+        await Eventually.TrueAsync(instance.IsDegradedAsync, "the health is degraded");
+
+        Assert.Contains("no database", (await instance.HealthAsync()).Description, StringComparison.Ordinal);
+        await Eventually.TrueAsync(async () =>
+        {
+            clock.Advance(TimeSpan.FromSeconds(1));
+            return log.Starts.Count == 2 && !await instance.IsDegradedAsync();
+        }, "the health recovers");
+    }
+
+    [Fact]
     public async Task Service_that_ignores_its_cancellation_is_logged_and_degrades_health()
     {
         using var lines = new LogLines();

@@ -17,7 +17,7 @@ namespace AspireRedis.Coordination;
 /// <param name="scopes">The factory for the scopes.</param>
 /// <param name="deployment">The deployment that holds the lease.</param>
 /// <param name="leases">The provider that acquires the lease.</param>
-/// <param name="alarms">The alarms, for a service that does not stop.</param>
+/// <param name="alarms">The alarms, for a service that fails or does not stop.</param>
 /// <param name="clock">The clock for pauses.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaderService(
@@ -26,22 +26,26 @@ internal sealed class LeaderService(
     : BackgroundService
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_recovery = TimeSpan.FromSeconds(10);
 
     private readonly LeaseOptions _options = options with { AutoRenew = true, WaitTimeout = TimeSpan.FromHours(1) };
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
+        // Each failure has its own log entry below.
+        using var failing = alarms.Create(name, LogLevel.Debug);
         while (!stoppingToken.IsCancellationRequested)
         {
             try
             {
-                await deployment.WaitUntilActiveAsync(stoppingToken).ConfigureAwait(false);
-                if (await leases.TryAcquireAsync(name, _options, stoppingToken).ConfigureAwait(false) is { } lease)
+                var turn = TakeTurnAsync(stoppingToken);
+                await turn.WaitAsync(s_recovery, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (!turn.IsCompleted)
                 {
-                    await using var leaseScope = lease.ConfigureAwait(false);
-                    logger.LogInformation("This instance has the lease {Lease} and starts its service.", name);
-                    await RunAsync(lease, stoppingToken).ConfigureAwait(false);
+                    // The service keeps running, on this instance or on another one.
+                    failing.Set(null);
                 }
+                await turn.ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
             {
@@ -49,10 +53,23 @@ internal sealed class LeaderService(
             }
             catch (Exception e)
             {
+                failing.Set($"The service of the lease {name} has failed: {e.Message}");
                 logger.LogError(
                     e, "The service of the lease {Lease} failed, or Redis is unavailable. An instance starts the service again soon.", name);
                 await Task.Delay(s_pause, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
+        }
+    }
+
+    /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
+    private async Task TakeTurnAsync(CancellationToken stopping)
+    {
+        await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        if (await leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false) is { } lease)
+        {
+            await using var leaseScope = lease.ConfigureAwait(false);
+            logger.LogInformation("This instance has the lease {Lease} and starts its service.", name);
+            await RunAsync(lease, stopping).ConfigureAwait(false);
         }
     }
 
