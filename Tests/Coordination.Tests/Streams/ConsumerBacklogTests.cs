@@ -146,6 +146,6 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) => handleAsync(store));
 
         await Eventually.TrueAsync(
-            async () => await client.Groups.DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 }, "all events are handled");
+            async () => await client.Groups.DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 }, "all are handled");
     }
 }
