@@ -68,6 +68,9 @@ public sealed class RedisAccessRules
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules InspectsLocks(params string[] prefixes) => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
 
+    /// <summary>Allows <c>SCAN</c>, with which the page for operators finds locks. It reveals the names of all keys.</summary>
+    public RedisAccessRules ListsKeys() => new([.. _grants, ("+scan", "resetkeys")]);
+
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names)

@@ -37,10 +37,13 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
     private Failover? _failover;
     private long _firstTrouble;
     private volatile bool _alert;
-    private volatile FailoverReport? _last;
+    private volatile FailoverReport[] _recent = [];
 
     /// <summary>Gets the last failover or planned switchover; null if there was none.</summary>
-    public FailoverReport? Last => _last;
+    public FailoverReport? Last => _recent.FirstOrDefault();
+
+    /// <summary>Gets the last ten failovers and planned switchovers, newest first.</summary>
+    public IReadOnlyList<FailoverReport> Recent => _recent;
 
     /// <summary>Called when a command succeeds. The command started at <paramref name="start"/>.</summary>
     public void OnCommandSucceeded(long start)
@@ -130,8 +133,8 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
                 Complete(_failover);
             }
             _failover = failover = new Failover(from, to, planned, Stopwatch.GetTimestamp());
-            _last = new FailoverReport(EndPointCollection.ToString(from), EndPointCollection.ToString(to), planned, Time(failover.At),
-                IsOver: false, Blackout: null);
+            _recent = [new FailoverReport(EndPointCollection.ToString(from), EndPointCollection.ToString(to), planned, Time(failover.At),
+                IsOver: false, Blackout: null), .. _recent.Take(9)];
             _signs["followed"] = new Sign(failover.At, null);
             _alert = true;
         }
@@ -213,7 +216,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
             logger.LogInformation("The {Kind} from {Former} to {Primary} has ended. No command from this process was delayed.",
                 failover.Kind, from, to);
         }
-        _last = _last! with { IsOver = true, Blackout = blackout };
+        _recent = [_recent[0] with { IsOver = true, Blackout = blackout }, .. _recent[1..]];
         _failover = null;
         _firstTrouble = 0;
         _signs.Clear();

@@ -10,7 +10,11 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
     public async Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
     {
         LeaseKeys.Validate(resource);
-        var keys = LeaseKeys.Of(resource);
+        return await DescribeAsync(resource, LeaseKeys.Of(resource), cancellationToken).ConfigureAwait(false);
+    }
+
+    public async Task<LeaseStatus> DescribeAsync(string resource, LeaseKeys keys, CancellationToken cancellationToken)
+    {
         var reply = await deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
             .ConfigureAwait(false);
         var (value, left) = ((string)reply[0]!, (long)reply[1]);

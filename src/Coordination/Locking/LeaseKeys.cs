@@ -51,6 +51,11 @@ internal readonly struct LeaseKeys
     public static bool IsFence(string key) => HashTag.IndexIn(key) >= 0 && (key.EndsWith(":fence", StringComparison.Ordinal)
         || key.EndsWith("}:fence:", StringComparison.Ordinal));
 
+    /// <summary>Returns the key of the lease whose last fencing token has this key; null for any other key.</summary>
+    public static string? LeaseOfFence(string key)
+        => IsFence(key) && key[..key.LastIndexOf(":fence", StringComparison.Ordinal)] is var stem
+            ? Array.Find([stem, stem[1..^1]], lease => new LeaseKeys(lease).Fence == key) : null;
+
     /// <exception cref="ArgumentException">The name is empty, too long or reserved, and is not the key of another library.</exception>
     public static void Validate(string resource, LeaseOptions? options = null)
     {

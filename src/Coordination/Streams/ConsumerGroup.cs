@@ -125,5 +125,5 @@ internal sealed class ConsumerGroup(
     }
 }
 
-/// <summary>A consumer group that this host runs. Health checks and the endpoints for operators use these registrations.</summary>
+/// <summary>A consumer group that this host runs. Health checks use these registrations.</summary>
 internal sealed record ConsumerGroupRegistration(string Stream, string Group);

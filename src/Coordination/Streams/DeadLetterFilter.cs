@@ -24,9 +24,13 @@ public sealed record DeadLetterFilter
     /// </summary>
     public TimeSpan? YoungerThan { get; set; }
 
+    /// <summary>Gets the search of the page for operators; null for none.</summary>
+    internal Func<DeadLetter, bool>? Search { get; init; }
+
     /// <summary>Returns whether a dead letter meets all conditions except those for its age.</summary>
     internal bool Matches(DeadLetter letter)
         => (Groups.Count == 0 || Groups.Contains(letter.Group))
             && (Reason is null || letter.Reason.Contains(Reason, StringComparison.OrdinalIgnoreCase))
-            && (EventType is null || letter.Fields.GetValueOrDefault(StreamFields.EventType) == EventType);
+            && (EventType is null || letter.Fields.GetValueOrDefault(StreamFields.EventType) == EventType)
+            && (Search is null || Search(letter));
 }

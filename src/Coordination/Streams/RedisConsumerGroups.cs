@@ -97,9 +97,11 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
     }
 
     public static async Task<string[]> NamesAsync(RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
-        => Array.ConvertAll(await UnlessAsync("ERR no such key", [], deployment.RunAsync(
-            part.Key, database => database.StreamGroupInfoAsync(part.Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken))
-            .ConfigureAwait(false), group => StreamKeys.GroupOf(group.Name));
+        => Array.ConvertAll(await InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false), g => StreamKeys.GroupOf(g.Name));
+
+    public static Task<StreamGroupInfo[]> InfoAsync(RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
+        => UnlessAsync("ERR no such key", [], deployment.RunAsync(
+            part.Key, database => database.StreamGroupInfoAsync(part.Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken));
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public static async Task<bool> CreateAsync(

@@ -39,6 +39,10 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             async letter => await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null, cancellationToken);
     }
 
+    public Task<DeadLetterBatch> DeleteAllAsync(
+        string stream, DeadLetterFilter filter, string? cursor, int count, CancellationToken cancellationToken)
+        => ScanAsync(stream, filter, cursor, count, letter => DeleteAsync(stream, letter.Id, cancellationToken), cancellationToken);
+
     public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
         => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
             && await RangeAsync(part, entryId, entryId, 1, Order.Ascending, cancellationToken).ConfigureAwait(false) is [var entry]
@@ -49,6 +53,23 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             ? (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], [entryId], cancellationToken)
                 .ConfigureAwait(false)
             : null;
+
+    /// <summary>Requeues a dead letter with changed fields. A null value removes its field.</summary>
+    /// <returns>The id of the new stream entry, or null if the dead letter does not exist.</returns>
+    public async Task<string?> RequeueAsync(
+        string stream, string id, IReadOnlyDictionary<string, string?> changes, CancellationToken cancellationToken)
+    {
+        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not var (part, entryId)
+            || await RangeAsync(part, entryId, entryId, 1, Order.Ascending, cancellationToken).ConfigureAwait(false) is not [var entry])
+        {
+            return null;
+        }
+        var fields = StreamFields.UnpackAny([.. entry.Values.Skip(7)]).Where(field => !changes.ContainsKey(field.Name!))
+            .Concat(changes.Where(change => change.Value is not null).Select(change => new NameValueEntry(change.Key, change.Value)));
+        return (string?)await deployment.EvaluateAsync(
+            s_requeue, [KeyOf(part), part.Key], [entryId, .. fields.SelectMany(field => new[] { field.Name, field.Value })],
+            cancellationToken).ConfigureAwait(false);
+    }
 
     public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
         => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId) && await deployment.RunAsync(
@@ -64,18 +85,17 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             || !values[4].Value.TryParse(out long at) || at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
             ? null
             : new DeadLetter(IdOf(part, entry.Id!), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
-                DateTimeOffset.FromUnixTimeMilliseconds(at),
-                StreamFields.UnpackAny(values[7..]).GroupBy(f => (string)f.Name!).ToDictionary(f => f.Key, f => (string)f.First().Value!))
+                DateTimeOffset.FromUnixTimeMilliseconds(at), StreamFields.ToText(values[7..]))
             {
                 TraceId = values[5].Value.IsNullOrEmpty ? null : values[5].Value.ToString(),
                 StackTrace = values[6].Value.IsNullOrEmpty ? null : values[6].Value.ToString(),
             };
     }
 
-    private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
-
-    private static string IdOf(StreamPart part, string entryId)
+    public static string IdOf(StreamPart part, string entryId)
         => part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
+
+    private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
 
     /// <summary>Returns the partition and the entry id that a dead letter's id consists of; null if the id is invalid.</summary>
     private async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)
@@ -144,7 +164,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         int count;
         do
         {
-            count = readSize.CountToRead(IDeadLetters.MaxPage);
+            count = readSize.CountToBrowse();
             page = await RangeAsync(part, $"({after}", until, count, Order.Ascending, cancellationToken).ConfigureAwait(false);
             readSize.Learn(page);
             foreach (var entry in page)

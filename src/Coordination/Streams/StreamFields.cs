@@ -33,7 +33,7 @@ internal static class StreamFields
     private const string Headers = "event_headers";
 
     /// <summary>The only group that handles the entry. This field is set when a dead letter of this group is requeued.</summary>
-    private const string OnlyFor = "only_for_group";
+    public const string OnlyFor = "only_for_group";
 
     /// <summary>A JSON object with the properties that <see cref="EventEncoding"/> cannot store as readable fields.</summary>
     private const string Json = "event_json";
@@ -120,6 +120,20 @@ internal static class StreamFields
             ? [.. fields[..at], .. texts.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1])), .. fields[(at + 1)..]]
             : fields;
     }
+
+    /// <summary>Returns all fields as text. If several fields have one name, the first one counts.</summary>
+    internal static Dictionary<string, string> ToText(NameValueEntry[] fields)
+    {
+        Dictionary<string, string> texts = new(fields.Length);
+        foreach (var field in UnpackAny(fields))
+        {
+            texts.TryAdd(field.Name!, field.Value!);
+        }
+        return texts;
+    }
+
+    /// <summary>Returns whether the library needs a field to identify or route a requeued event, so that nobody may edit it.</summary>
+    internal static bool IsFixed(string name) => name is EventId or OnlyFor or Packed;
 
     /// <summary>Returns false if the text is not in the format that this library writes.</summary>
     private static bool TryReadNetstrings(ReadOnlySpan<byte> rest, [NotNullWhen(true)] out List<RedisValue>? texts)

@@ -33,6 +33,9 @@ internal static partial class StreamKeys
     /// <summary>The hash that records the epoch of a group, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
+    /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
+    public static string FailureOf(string stream, string group, string entryId) => $"{stream}:failure:{Escape(group)}:{entryId}";
+
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";
 

@@ -1,14 +1,15 @@
--- KEYS: dead letters, stream. ARGV: id of the dead letter. Returns the id of the new entry, or nil if the dead letter does not exist.
+-- KEYS: dead letters, stream. ARGV: id of the dead letter, then optionally names and values that replace all its fields.
+-- Returns the id of the new entry, or nil if the dead letter does not exist.
 -- The script appends before it deletes. So if XADD fails, for example because the key has another type, the dead letter is kept.
 --@include pack-fields
 local letter = redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1]
 if not letter or letter[2][1] ~= 'dead_group' then return false end
 -- The first seven fields were added by dead-letter.lua.
-local fields = {}
-for i = 15, #letter[2], 2 do
-  if letter[2][i] ~= 'only_for_group' then
-    fields[#fields + 1] = letter[2][i]
-    fields[#fields + 1] = letter[2][i + 1]
+local fields, source = {}, ARGV[2] and ARGV or letter[2]
+for i = ARGV[2] and 2 or 15, #source, 2 do
+  if source[i] ~= 'only_for_group' then
+    fields[#fields + 1] = source[i]
+    fields[#fields + 1] = source[i + 1]
   end
 end
 local id = redis.call('XADD', KEYS[2], '*', 'only_for_group', letter[2][2], unpack(pack_fields(fields)))

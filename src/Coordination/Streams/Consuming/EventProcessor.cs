@@ -17,6 +17,12 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private const string Work = "finish events";
     private const int MaxStackTrace = 16_000;
 
+    // Less than for a dead letter, because an outage of another system makes many events fail at once.
+    private const int MaxRetryStackTrace = 2_000;
+
+    // The time for which a stored exception outlives the latest retry, which can be late or slow.
+    private static readonly TimeSpan s_failureGrace = TimeSpan.FromMinutes(10);
+
     private static readonly RedisScript s_deadLetter = RedisScript.Load<EventProcessor>("dead-letter", repeatable: true);
     private static readonly RedisScript s_release = RedisScript.Load<EventProcessor>("release-unstarted");
     private static readonly RedisScript s_setCount = RedisScript.Load<EventProcessor>("set-delivery-count", repeatable: true);
@@ -192,6 +198,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         }
         catch (Exception e)
         {
+            entry.Failure = e;
             entry.MayBeAcknowledged |= delivery is { MayBeAcknowledged: true };
             if (OutcomeIfBlameless(entry, e, drained) is { } outcome)
             {
@@ -355,8 +362,13 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     {
         try
         {
-            return (bool)await group.EvaluateAsync(s_setCount, [group.Stream],
-                [group.Name, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), count.Value]).ConfigureAwait(false);
+            (var failure, entry.Failure) = (entry.Failure?.ToString() ?? "", null);
+            var untilRetry = Math.Max(group.Options.MaxRetryDelay.TotalMilliseconds, entry.RequestedDelay.TotalMilliseconds);
+            return (bool)await group.EvaluateAsync(
+                s_setCount, [group.Stream, StreamKeys.FailureOf(group.Stream, group.Options.Group, entry.Id)],
+                [group.Name, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), count.Value,
+                    failure[..Math.Min(failure.Length, MaxRetryStackTrace)], (long)(untilRetry + s_failureGrace.TotalMilliseconds)])
+                .ConfigureAwait(false);
         }
         catch (Exception e)
         {

@@ -44,6 +44,9 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets the delay that the handler has asked for with a <see cref="RetryLaterException"/>.</summary>
     public TimeSpan RequestedDelay { get; set; }
 
+    /// <summary>Gets or sets the exception that has ended the current delivery, until it is stored for operators.</summary>
+    public Exception? Failure { get; set; }
+
     /// <summary>Gets or sets why the group has given up; null if it has not, or if another process gave up.</summary>
     public (string Reason, Exception? Cause)? GivenUp { get; set; }
 

@@ -1,0 +1,65 @@
+using System.Globalization;
+using AspireRedis.Coordination.Failover;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>An exclusive lease that has a holder or waiters.</summary>
+/// <param name="Status">The state of the lease.</param>
+/// <param name="Queue">The first waiters, in the order in which they get the lease.</param>
+internal sealed record BusyLease(LeaseStatus Status, string[] Queue);
+
+/// <summary>Finds the exclusive leases that are in use. A register of leases would slow down each acquisition, so it scans keys.</summary>
+internal sealed class LeaseFinder(RedisDeployment deployment)
+{
+    private const int KeysPerScan = 500;
+    private const int ScansPerCall = 20;
+    private const int MaxWaiters = 10;
+
+    private readonly LeaseInspector _inspector = new(deployment);
+
+    /// <summary>Examines about 10,000 keys of one shard. Skips the leases that the Redis user may not read.</summary>
+    /// <exception cref="ArgumentException">The cursor is invalid.</exception>
+    public async Task<Page<BusyLease>> FindAsync(string? cursor, CancellationToken cancellationToken)
+    {
+        var primaries = deployment.Primaries;
+        if ((cursor ?? "0/0").Split('/') is not [var number, var position]
+            || !int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out var shard)
+            || !ulong.TryParse(position, NumberStyles.None, CultureInfo.InvariantCulture, out _))
+        {
+            throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+        }
+        List<BusyLease> leases = [];
+        for (var scans = 0; scans < ScansPerCall && shard < primaries.Count; scans++)
+        {
+            var reply = await primaries[shard].RunAsync(
+                database => database.ExecuteAsync("SCAN", [position, "MATCH", "*:fence*", "COUNT", KeysPerScan], CommandFlags.DemandMaster),
+                repeatable: true, cancellationToken).ConfigureAwait(false);
+            leases.AddRange((await Task.WhenAll(((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>()
+                .Select(key => DescribeAsync(key, cancellationToken))).ConfigureAwait(false)).OfType<BusyLease>());
+            position = (string)reply[0]!;
+            shard += position == "0" ? 1 : 0;
+        }
+        return new(leases, shard < primaries.Count ? $"{shard}/{position}" : null);
+    }
+
+    private async Task<BusyLease?> DescribeAsync(string key, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var keys = new LeaseKeys(key);
+            var status = await _inspector.DescribeAsync(key, keys, cancellationToken).ConfigureAwait(false);
+            var queue = status.Waiting == 0 ? [] : await deployment.RunAsync(
+                keys.Queue, database => database.SortedSetRangeByRankAsync(keys.Queue, 0, MaxWaiters - 1, flags: CommandFlags.DemandMaster),
+                repeatable: true, cancellationToken).ConfigureAwait(false);
+            // A star marks the waiter that has just been handed the lease.
+            return status is { Holder: null, Waiting: 0 } ? null
+                : new(status, [.. queue.Select(waiter => waiter.ToString()).Where(waiter => !waiter.StartsWith('*'))]);
+        }
+        catch (RedisServerException e) when (RedisFailure.Of(e) == RedisFailureKind.Final)
+        {
+            // The key belongs to another service, or to something other than an exclusive lease.
+            return null;
+        }
+    }
+}

@@ -1,0 +1,43 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Specifies how far an event has come. <see cref="Dead"/> and <see cref="Scheduled"/> are lists of a whole stream.</summary>
+internal enum EventState
+{
+    Dead,
+    Pending,
+    Scheduled,
+    Waiting,
+
+    /// <summary>The group has acknowledged the entry, because it has handled it, skipped it, or moved it to the dead letters.</summary>
+    Done,
+}
+
+/// <summary>An event in Redis, as an operator sees it.</summary>
+/// <param name="Id">The id of the dead letter, of the entry, or of the timer.</param>
+/// <param name="At">The time when the event became a dead letter, was appended, or is due.</param>
+/// <param name="Fields">The fields of the entry.</param>
+internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictionary<string, string> Fields)
+{
+    public string? Group { get; init; }
+
+    /// <summary>Gets the id that the entry of a dead letter had in its stream.</summary>
+    public string? EntryId { get; init; }
+
+    public long? Deliveries { get; init; }
+
+    /// <summary>Gets the consumer to which a pending event is assigned.</summary>
+    public string? Consumer { get; init; }
+
+    public string? Error { get; init; }
+
+    public string? StackTrace { get; init; }
+
+    /// <summary>Gets the trace of the last delivery or, if it is unknown, of the publisher.</summary>
+    public string? TraceId { get; init; } = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
+
+    public static StoredEvent Of(DeadLetter letter) => new(letter.Id, letter.At, letter.Fields)
+    {
+        Group = letter.Group, EntryId = letter.EntryId, Deliveries = letter.Deliveries, Error = letter.Reason,
+        StackTrace = letter.StackTrace, TraceId = letter.TraceId,
+    };
+}
