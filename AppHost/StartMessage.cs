@@ -22,6 +22,7 @@ internal static class StartMessage
               The shop is running.
 
                 Shop page      {{endpoints["PAGE_URL"]}}
+                Operations     {{orders}}/operations/
                 Dashboard      {{dashboard}}
                 Orders API     {{orders}}/scalar
                 Inventory API  {{inventory}}/scalar

@@ -13,9 +13,10 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Handles("stock", "events:order-paid", "events:order-ended").Handles("sales", "events:order-paid")
         .Publishes("events:reservation-overdue").Channels("product-changed").RateLimits());
 
-    /// <summary>Gets the service that owns the orders and serves the page.</summary>
+    /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
     public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules()
-        .Records("order", "recipient", "simulated-payment").InspectsLocks("inventory_lock:").Jobs("delete-old-orders")
+        .Records("order", "recipient", "simulated-payment").Jobs("delete-old-orders")
+        .InspectsLocks("inventory_lock:", "partition_lock:", "lock:").ListsKeys()
         .Handles("payments", "events:order-placed", "events:payments").Handles("reservations", "events:reservation-overdue")
         .Publishes("events:order-paid", "events:order-ended", "email_stream").Channels("order-changed").RateLimits().IdempotencyKeys());
 

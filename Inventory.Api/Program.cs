@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Client.RateLimiting;
 using AspireRedis.Contracts;
 using AspireRedis.Inventory.Products;
@@ -31,6 +30,4 @@ app.UseRateLimiter();
 app.MapApiReference();
 app.MapProducts();
 app.MapReservations();
-app.MapDeadLetters().RequireAuthorization(Policies.Operators);
-app.MapConsumerGroups().RequireAuthorization(Policies.Operators);
 app.RunService();

@@ -1,10 +1,9 @@
-using AspireRedis.Client;
 using AspireRedis.Contracts;
 using AspireRedis.Notifications;
 using AspireRedis.ServiceDefaults;
 using OpenTelemetry.Trace;
 
-// Uses a web host only for /health, /alive and the endpoints for operators. The actual work comes from the stream.
+// Uses a web host only for /health and /alive. The actual work comes from the stream.
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
 builder.Services.AddOptions<MailOptions>().BindConfiguration("Mail").ValidateDataAnnotations().ValidateOnStart();
@@ -19,8 +18,6 @@ builder.AddRedisCoordination().AddShopContracts(ShopPartitions.Parse(builder.Con
 
 var app = builder.Build();
 app.UseServiceDefaults();
-app.MapDeadLetters().RequireAuthorization(Policies.Operators);
-app.MapConsumerGroups().RequireAuthorization(Policies.Operators);
 app.RunService();
 
 // Without this declaration, the SDK makes the class public. The tests reference several services, whose public Program classes would

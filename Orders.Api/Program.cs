@@ -41,8 +41,13 @@ app.UseShopPage();
 app.MapApiReference();
 app.MapOrderPlacement();
 app.MapOrders();
-app.MapDeadLetters().RequireAuthorization(Policies.Operators);
-app.MapConsumerGroups().RequireAuthorization(Policies.Operators);
-app.MapRecurringJobs().RequireAuthorization(Policies.Operators);
+// This service publishes or handles the events of all streams, so one page covers the whole shop.
+app.MapOperatorPage("/operations", page =>
+{
+    var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
+    (page.ViewPolicy, page.ActionPolicy) = isOpen ? (null, null) : (Policies.Viewers, Policies.Operators);
+    (page.AsksForToken, page.TraceUrl) = (true, app.Configuration.GetValue<Uri>("Operations:TraceUrl"));
+    page.HiddenFields.Add("userId");
+});
 SystemView.Map(app);
 app.RunService();

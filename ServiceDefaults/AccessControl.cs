@@ -19,6 +19,9 @@ public static class Policies
     /// <summary>The policy for operators, who run the shop.</summary>
     public const string Operators = "Operators";
 
+    /// <summary>The policy for operators, and for people who may only view the page for operators.</summary>
+    public const string Viewers = "Viewers";
+
     /// <summary>The policy for the shop's other services.</summary>
     public const string Services = "Services";
 
@@ -30,6 +33,7 @@ public static class Policies
 internal static class Permissions
 {
     public const string Operator = "shop.operator";
+    public const string Viewer = "shop.viewer";
     public const string Service = "shop.service";
 
     public static bool Has(this ClaimsPrincipal user, string permission)
@@ -37,7 +41,7 @@ internal static class Permissions
 }
 
 /// <summary>
-/// The options in the configuration section <c>Authentication</c>. The second key of each kind makes it possible to replace the first one
+/// The options in the configuration section <c>Authentication</c>. A second key makes it possible to replace the first one
 /// without an interruption.
 /// </summary>
 internal sealed class AccessOptions
@@ -49,6 +53,9 @@ internal sealed class AccessOptions
 
     [MinLength(MinLength)]
     public string? SecondOperatorKey { get; set; }
+
+    [MinLength(MinLength)]
+    public string? ViewerKey { get; set; }
 
     /// <summary>Gets or sets the API key that the services send to each other.</summary>
     [MinLength(MinLength)]
@@ -66,7 +73,7 @@ internal sealed class AccessOptions
             return null;
         }
         return IsOneOf(OperatorKey, SecondOperatorKey) ? Permissions.Operator
-            : IsOneOf(ServiceKey, SecondServiceKey) ? Permissions.Service : null;
+            : IsOneOf(ServiceKey, SecondServiceKey) ? Permissions.Service : IsOneOf(ViewerKey) ? Permissions.Viewer : null;
 
         // Compares in constant time, so that nobody can guess a key character by character.
         bool IsOneOf(params IEnumerable<string?> keys) => keys.Any(known => known is not null
@@ -145,6 +152,8 @@ public static class AccessControlExtensions
         var operators = new AuthorizationPolicyBuilder().RequireAssertion(context => context.User.Has(Permissions.Operator)).Build();
         services.AddAuthorizationBuilder()
             .AddPolicy(Policies.Operators, operators)
+            .AddPolicy(Policies.Viewers, policy => policy.RequireAssertion(
+                context => context.User.Has(Permissions.Operator) || context.User.Has(Permissions.Viewer)))
             .AddPolicy(Policies.Services, policy => policy.RequireAssertion(context => context.User.Has(Permissions.Service)))
             .AddPolicy(Policies.Owners, policy => policy.RequireAssertion(context => context.User.Has(Permissions.Operator)
                 || (context.User.CustomerId() is { } customer

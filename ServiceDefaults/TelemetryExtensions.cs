@@ -53,6 +53,7 @@ internal static class TelemetryExtensions
     // A SKU may contain a dot.
     private static bool IsWorthATrace(HttpContext context) => !ServiceDefaultsExtensions.IsProbe(context)
         && context.Request.Path.Value is { } path && !path.EndsWith("stream", StringComparison.Ordinal)
+        && !(context.Request.IsRead() && context.Request.Path.StartsWithSegments("/operations"))
         && (path.LastIndexOf('/') > 0 || !(path == "/" || Path.HasExtension(path)));
 
     /// <summary>

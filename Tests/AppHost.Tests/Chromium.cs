@@ -9,6 +9,8 @@ namespace AspireRedis.AppHost.Tests;
 /// </summary>
 public sealed class Chromium : IAsyncLifetime
 {
+    private const float TimeoutMilliseconds = 120_000;
+
     private static readonly string[] s_names = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
     private IPlaywright? _playwright;
@@ -20,7 +22,7 @@ public sealed class Chromium : IAsyncLifetime
             "The web page tests need Chromium, which is not installed. Run `eng/setup --browser` (Debian), or install it and set "
             + "the environment variable CHROMIUM to the path of its executable.");
         // The default time limit is too short for a busy test machine.
-        Assertions.SetDefaultExpectTimeout((float)StartedAppHost.Bound.TotalMilliseconds);
+        Assertions.SetDefaultExpectTimeout(TimeoutMilliseconds);
         _playwright = await Playwright.CreateAsync();
         _browser = await _playwright.Chromium.LaunchAsync(new BrowserTypeLaunchOptions
         {
@@ -50,7 +52,7 @@ public sealed class Chromium : IAsyncLifetime
             Locale = "en-GB",
             ViewportSize = new ViewportSize { Width = width, Height = height },
         });
-        context.SetDefaultTimeout((float)StartedAppHost.Bound.TotalMilliseconds);
+        context.SetDefaultTimeout(TimeoutMilliseconds);
         return context;
     }
 

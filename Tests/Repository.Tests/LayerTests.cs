@@ -21,7 +21,7 @@ public sealed partial class LayerTests
             "Durability < Monitoring",
             "Failover < Switchover",
         ],
-        ["src/Client"] = ["RateLimiting", "Idempotency"],
+        ["src/Client"] = ["RateLimiting", "Idempotency", "Operations"],
         ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands"],
     };
 

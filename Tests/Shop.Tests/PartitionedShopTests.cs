@@ -76,11 +76,13 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
             new("dead_deliveries", 30), new("dead_at_ms", 1_700_000_000_000), new("dead_trace_id", ""), new("dead_stack_trace", ""),
             .. await _shop.NewMailRequestAsync(orderId, "Late"),
         ]);
-        var (worker, letters) = (_shop.WorkerInstance.Http, $"/dead-letters/{ShopSystem.Mails}");
-        Assert.Equal(1, (await worker.GetFromJsonAsync<JsonElement>("/dead-letters"))[0].GetProperty("deadLetters").GetInt64());
-        var letter = Assert.Single((await worker.GetFromJsonAsync<JsonElement>(letters)).GetProperty("items").EnumerateArray());
+        var overview = await _shop.Orders.GetFromJsonAsync<JsonElement>("/operations/api/overview");
+        Assert.Equal(1, overview.GetProperty("streams").EnumerateArray().Sum(stream => stream.GetProperty("dead").GetInt64()));
+        var page = await _shop.Orders.GetFromJsonAsync<JsonElement>($"/operations/api/events?state=dead&stream={ShopSystem.Mails}");
+        var letter = Assert.Single(page.GetProperty("items").EnumerateArray());
 
-        using var requeued = await worker.PostAsync($"{letters}/{letter.GetProperty("id")}/requeue", null);
+        using var requeued = await _shop.Orders.PostAsJsonAsync(
+            "/operations/api/dead-letters/requeue", new { stream = ShopSystem.Mails, id = letter.GetProperty("id") });
 
         Assert.Equal(HttpStatusCode.OK, requeued.StatusCode);
         await Eventually.TrueAsync(() => _shop.MailsAbout(orderId).Any(mail => mail.Subject == "Late"), "the email is sent");

@@ -41,12 +41,12 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     [Fact]
     public async Task Recurring_job_deletes_old_orders()
     {
-        using var requested = await _shop.Orders.PostAsync("/jobs/delete-old-orders/run", null);
+        using var requested = await _shop.Orders.PostAsJsonAsync("/operations/api/jobs/run", new { name = "delete-old-orders" });
 
-        Assert.Equal(HttpStatusCode.NoContent, requested.StatusCode);
+        Assert.Equal(HttpStatusCode.OK, requested.StatusCode);
         await Eventually.HoldsAsync(async () => Assert.True(
-            await _shop.Orders.GetFromJsonAsync<RecurringJobStatus[]>("/jobs")
-                is [{ History: [{ Outcome: RecurringJobOutcome.Succeeded }, ..] }]),
+            await _shop.Orders.GetFromJsonAsync<Page<RecurringJobStatus>>("/operations/api/jobs?name=delete-old-orders")
+                is { Items: [{ History: [{ Outcome: RecurringJobOutcome.Succeeded }, ..] }] }),
             "the job has run");
     }
 

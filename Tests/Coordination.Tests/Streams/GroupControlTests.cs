@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using System.Net.Http.Json;
 using AspireRedis.Client;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Puppet.Holding;
@@ -56,26 +57,29 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
     public async Task Operator_pauses_a_group_with_partitions_over_HTTP()
     {
         var topic = Numbered.Topic("operated", 4);
-        var builder = WebApplication.CreateBuilder();
+        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = Environments.Development });
         (builder.Configuration["ConnectionStrings:redis"], builder.Configuration["urls"]) = (redis.ConnectionString, "http://127.0.0.1:0");
         builder.AddRedisCoordination().ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g");
         await using var app = builder.Build();
-        app.MapConsumerGroups();
+        app.MapOperatorPage();
         var groups = app.Services.GetRequiredService<IConsumerGroups>();
         await groups.CreateAsync(topic.Name, "g", StartPosition.Beginning);
         await app.StartAsync();
         using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()) };
 
-        Assert.Equal(HttpStatusCode.NotFound, (await http.PostAsync("/consumer-groups/other/pause", null)).StatusCode);
-        Assert.Equal(HttpStatusCode.NoContent, (await http.PostAsync("/consumer-groups/g/pause", null)).StatusCode);
+        Assert.Equal(HttpStatusCode.NotFound, await PostAsync("pause", "other"));
+        Assert.Equal(HttpStatusCode.OK, await PostAsync("pause", "g"));
         var health = await app.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
         Assert.Contains("Group g of operated is paused.", health.Entries["consumers"].Description, StringComparison.Ordinal);
         await app.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Numbered(1));
-        Assert.Equal(HttpStatusCode.NoContent, (await http.PostAsync("/consumer-groups/g/resume", null)).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, await PostAsync("resume", "g"));
 
         await Eventually.TrueAsync(
             async () => await groups.DescribeAsync(topic.Name, "g") is { IsPaused: false, Lag: 0, Pending: 0 }, "the event is handled");
         await app.StopAsync();
+
+        async Task<HttpStatusCode> PostAsync(string action, string group)
+            => (await http.PostAsJsonAsync($"/operations/api/groups/{action}", new { stream = topic.Name, group })).StatusCode;
     }
 
     [Fact]

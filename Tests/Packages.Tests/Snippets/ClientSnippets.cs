@@ -15,12 +15,24 @@ internal static class ClientSnippets
         builder.AddRedisCoordination();   // Reads ConnectionStrings:redis, for example localhost:6379.
         var app = builder.Build();
         app.MapHealthChecks("/health");
-        app.MapDeadLetters().RequireAuthorization("operators");
+        app.MapOperatorPage("/operations", page => page.ActionPolicy = "operators");
 
         app.MapPost("/items/{item}/sell", async (string item, ILeaseProvider leases, CancellationToken cancellationToken) =>
         {
             await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: cancellationToken);
             // Only one request at a time works on this item, in all instances of the service.
+        });
+        #endregion
+    }
+
+    public static void OperatorPage(WebApplication app)
+    {
+        #region operator-page
+        app.MapOperatorPage("/operations", page =>
+        {
+            page.ViewPolicy = "support";       // Who may look. Include the operators.
+            page.ActionPolicy = "operators";   // Who may also act.
+            page.HiddenFields.Add("email");
         });
         #endregion
     }

@@ -1,6 +1,4 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
@@ -37,13 +35,6 @@ internal static class ScheduleSnippets
         #region set-job
         await jobs.SetAsync("tenant-report", argument: tenantId, "H 2 * * *", timeZone);
         await jobs.RemoveAsync("tenant-report", tenantId);
-        #endregion
-    }
-
-    public static void MapJobs(WebApplication app)
-    {
-        #region map-jobs
-        app.MapRecurringJobs().RequireAuthorization("operators");
         #endregion
     }
 

@@ -35,6 +35,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
             ("a wrong key", new string('x', 40), who == EndpointTable.Anybody),
             ("another customer", shop.Issuer.Issue("89"), who == EndpointTable.Anybody),
             ("the customer", shop.Issuer.Issue(Customer), who is EndpointTable.Anybody or EndpointTable.Owners),
+            ("a viewer", shop.Issuer.Issue("vic", "shop.viewer"), who is EndpointTable.Anybody or EndpointTable.Viewers),
             ("a service", ShopKeys.Service, who is EndpointTable.Anybody or EndpointTable.Services),
             ("an operator", ShopKeys.Operator, who != EndpointTable.Services),
         })
@@ -67,7 +68,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
             (shop.Issuer.Issue("ann", "shop.operator", key: new RsaSecurityKey(foreign) { KeyId = "1" }), HttpStatusCode.Unauthorized),
         })
         {
-            using var response = await SendAsync("Orders.Api", "GET", "/dead-letters", token);
+            using var response = await SendAsync("Orders.Api", "GET", "/operations/api/servers", token);
             Assert.Equal(status, response.StatusCode);
         }
     }
@@ -76,12 +77,12 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     public async Task Audit_log_has_the_changes_of_operators()
     {
         var mark = Guid.NewGuid().ToString("N");
-        using (var done = await SendAsync("Notifications.Worker", "DELETE", $"/dead-letters/{mark}/1-1", shop.Issuer.Issue("ann", "shop.operator")))
+        using (var done = await SendAsync("Orders.Api", "DELETE", $"/orders/{mark}", shop.Issuer.Issue("ann", "shop.operator")))
         {
             Assert.Equal(HttpStatusCode.NotFound, done.StatusCode);
         }
         await Eventually.TrueAsync(() => shop.Audit.Any(l => l.Contains(mark, StringComparison.Ordinal)), "the change is logged");
-        Assert.Matches($"^ann from .*: DELETE /dead-letters/{mark}/1-1 was answered with 404\\.$",
+        Assert.Matches($"^ann from .*: DELETE /orders/{mark} was answered with 404\\.$",
             Assert.Single(shop.Audit, l => l.Contains(mark, StringComparison.Ordinal)));
     }
 
@@ -147,9 +148,9 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     [Fact]
     public async Task Every_answer_tells_browsers_that_it_is_no_page()
     {
-        foreach (var (path, status) in new[] { ("/health", HttpStatusCode.OK), ("/dead-letters", HttpStatusCode.Unauthorized), ("/nothing", HttpStatusCode.NotFound) })
+        foreach (var (path, status) in new[] { ("/health", HttpStatusCode.OK), ("/system", HttpStatusCode.Unauthorized), ("/nothing", HttpStatusCode.NotFound) })
         {
-            using var response = await SendAsync("Notifications.Worker", "GET", path, null);
+            using var response = await SendAsync("Orders.Api", "GET", path, null);
             Assert.Equal(status, response.StatusCode);
             Assert.Equal("default-src 'none'; frame-ancestors 'none'", response.Headers.GetValues("Content-Security-Policy").Single());
             Assert.Equal("nosniff", response.Headers.GetValues("X-Content-Type-Options").Single());

@@ -11,6 +11,7 @@ internal static partial class EndpointTable
 {
     public const string Anybody = "anybody";
     public const string Operators = "operators";
+    public const string Viewers = "viewers, operators";
     public const string Services = "services";
     public const string Owners = "the customer, operators";
 
@@ -38,6 +39,7 @@ internal static partial class EndpointTable
                 : endpoint.Metadata.GetMetadata<IAuthorizeData>()?.Policy switch
                 {
                     null or Policies.Operators => Operators,
+                    Policies.Viewers => Viewers,
                     Policies.Services => Services,
                     Policies.Owners => Owners,
                     var other => other,

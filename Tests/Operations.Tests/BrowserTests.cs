@@ -1,0 +1,178 @@
+using AspireRedis.AppHost.Tests;
+using AspireRedis.Coordination;
+using AspireRedis.Testing;
+using Deque.AxeCore.Playwright;
+using Microsoft.Playwright;
+using Xunit;
+using static AspireRedis.Operations.Tests.PageHost;
+using static Microsoft.Playwright.Assertions;
+
+namespace AspireRedis.Operations.Tests;
+
+/// <summary>Tests the page in a real browser.</summary>
+public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
+{
+    [Fact]
+    public async Task Operator_finds_and_repairs_an_email_with_only_the_keyboard()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new("order-7", "Wrong"), new("order-8", "Other"));
+        await host.Publisher.PublishAsync(new OrderPlaced("order-7", 10));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.SearchAsync("order-7");
+        await tab.ShowsAsync("The search is complete.");
+        // One row for each group, and none for the acknowledged entry of the dead letter.
+        await Expect(tab.Page.Locator("tbody small")).ToHaveTextAsync(["mails → mailers", $"{Orders} → payments", $"{Orders} → sales"]);
+        await tab.PressAsync(tab.Button("mail-requested"));
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("The mail server has rejected 'Wrong'");
+        await tab.PressAsync(tab.Button("Edit and requeue"));
+        await tab.Page.Keyboard.PressAsync("Tab");
+        await tab.Page.Keyboard.PressAsync("Control+A");
+        await tab.Page.Keyboard.TypeAsync("Right");
+        await tab.PressAsync(tab.Button("Requeue with changes"));
+
+        await tab.ShowsAsync("The event was requeued");
+        await Eventually.TrueAsync(() => !host.Mailer.Sent.IsEmpty, "the email is sent");
+        Assert.Equal(new("order-7", "Right"), Assert.Single(host.Mailer.Sent).Mail);
+        await tab.PressAsync(tab.Link("Overview"));
+        await tab.PressAsync(tab.Button("Pause mailers"));
+        await tab.ShowsAsync("The group mailers of mails is paused");
+        await Expect(tab.Button("Resume mailers")).ToBeFocusedAsync();
+    }
+
+    [Fact]
+    public async Task Deleting_needs_confirmation_and_covers_only_the_search()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new("1", "Spam"), new("2", "Spam"), new("3", "Keep"));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.SearchAsync("spam");
+
+        await tab.Button("Delete all dead").ClickAsync();
+        await tab.ShowsAsync("Delete all dead letters that match “spam”?");
+        await tab.Page.Keyboard.PressAsync("Enter");
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
+        await tab.Button("Delete all dead").ClickAsync();
+        Assert.Empty(host.Audit);
+        await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
+
+        await tab.ShowsAsync("Deleted 2 dead letters.");
+        Assert.Equal("Keep", Assert.Single(await host.EventsAsync("dead")).Field("subject"));
+    }
+
+    [Fact]
+    public async Task Viewer_sees_markup_as_text_and_no_actions()
+    {
+        const string Hostile = "<img src=x onerror=alert(1)>";
+        await using var host = await StartAsync(mails: Hostile);
+        await host.KillAsync(new MailRequested(Hostile, Hostile));
+        await using var lease = await host.Get<ILeaseProvider>().AcquireAsync(Hostile);
+        await host.Get<IRecurringJobs>().SetAsync("reports/leap-day", Hostile, "0 0 29 2 *");
+        await using var tab = await OpenPage.SignInAsync(chromium, host, "vic");
+
+        foreach (var (view, title) in new[] { ("Overview", "to look at"), ("Jobs", "Recurring"), ("Locks", "Locks"), ("Events", "Events") })
+        {
+            await tab.Link(view).ClickAsync();
+            await Expect(tab.Page.Locator("h1")).ToContainTextAsync(title);
+            await Expect(tab.Page.Locator("table")).ToContainTextAsync(Hostile);
+            await AssertHarmlessAsync();
+        }
+        await tab.Button("mail-requested").ClickAsync();
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync(Hostile);
+        await AssertHarmlessAsync();
+
+        async Task AssertHarmlessAsync()
+        {
+            await Expect(tab.Page.Locator("img[src=x]")).ToHaveCountAsync(0);
+            await Expect(tab.Page.Locator("button:text-matches('Pause|Run|Requeue|Delete')")).ToHaveCountAsync(0);
+        }
+    }
+
+    [Fact]
+    public async Task Dead_letter_links_to_its_trace_and_is_deleted_after_confirmation()
+    {
+        const string Trace = "0af7651916cd43dd8448eb211c80319c";
+        await using var host = await StartAsync();
+        await host.Get<RedisDeployment>().Database.StreamAddAsync(
+            $"{Mails}:{{orders:0}}", [new("schema_version", 0), new("traceparent", $"00-{Trace}-b7ad6b7169203331-01")]);
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("has 1 dead letter").ClickAsync();
+        await tab.Button("Event without a type").ClickAsync();
+        await Expect(tab.Link(Trace)).ToHaveAttributeAsync("href", $"https://traces.example/detail/{Trace}");
+
+        await tab.Button("Delete").Last.ClickAsync();
+        await tab.ShowsAsync("Delete this dead letter?");
+        Assert.Empty(host.Audit);
+        await tab.Button("Delete").Last.ClickAsync();
+
+        await tab.ShowsAsync("The dead letter was deleted.");
+        Assert.Empty(await host.EventsAsync("dead"));
+    }
+
+    [Fact]
+    [Trait("Category", "Long")]
+    public async Task Page_does_not_look_healthy_while_Redis_is_unavailable()
+    {
+        await using var servers = await OwnServers.StartAsync();
+        await using var host = await StartAsync(servers.ConnectionString);
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.ShowsAsync("Nothing is stuck");
+
+        servers.Server.Kill();
+
+        await tab.ShowsAsync("The stream mails cannot be read");
+        await Expect(tab.Page.Locator(".tile b")).ToHaveTextAsync(["?", "?", "?", "?"]);
+        await servers.Server.StartAsync();
+        await tab.ShowsAsync("Nothing is stuck");
+    }
+
+    /// <summary>Also takes pictures. <c>PAGE_PICTURES</c> names their folder.</summary>
+    [Theory]
+    [InlineData("light", ColorScheme.Light, 1280)]
+    [InlineData("dark", ColorScheme.Dark, 1280)]
+    [InlineData("phone", ColorScheme.Light, 360)]
+    public async Task Each_view_is_accessible_and_fits_the_screen(string name, ColorScheme colours, int width)
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new("5f0c9e2a", "Your order is confirmed", Card: new("Ada Lovelace", "4111")), new("b71d03c4", "Your refund"));
+        await host.FailOnceAsync(new("5f0c9e2a-2", "Your order is on its way"));
+        await host.Publisher.ScheduleAsync(new MailRequested("5f0c9e2a", "How do you like your sofa?"), TimeSpan.FromDays(7));
+        await host.ActAsync("groups/pause", new { stream = Orders, group = "sales" });
+        await host.ActAsync("jobs/run", new { name = "reports/leap-day" });
+        await using var lease = await host.Get<ILeaseProvider>().AcquireAsync("inventory_lock:sofa");
+        await using var tab = await OpenPage.SignInAsync(chromium, host, colours: colours, width: width);
+        await Task.WhenAll(Enumerable.Range(0, 37)
+            .Select(n => host.Publisher.PublishAsync(new OrderPlaced(n == 0 ? "5f0c9e2a" : $"{n}", 499))));
+
+        await CheckAsync("overview", "with 37 events waiting");
+        Assert.Equal(colours == ColorScheme.Dark,
+            await tab.Page.EvaluateAsync<int>("() => parseInt(getComputedStyle(document.body).backgroundColor.slice(4))") < 64);
+        await tab.SearchAsync("5f0c9e2a");
+        await CheckAsync("search", "The search is complete.");
+        await tab.Button("mail-requested").First.ClickAsync();
+        await CheckAsync("event", "Exception");
+        await tab.Button("Edit and requeue").ClickAsync();
+        await CheckAsync("edit", "Requeue with changes");
+        await tab.Button("Go back").ClickAsync();
+        await tab.Button("Close").ClickAsync();
+        foreach (var (view, text) in new[] { ("Jobs", "The disk is full."),
+            ("Locks", "inventory_lock:sofa"), ("Servers", "Last failovers") })
+        {
+            await tab.Link(view).ClickAsync();
+            await CheckAsync(view.ToLowerInvariant(), text);
+        }
+
+        async Task CheckAsync(string view, string text)
+        {
+            await tab.ShowsAsync(text);
+            var folder = Path.Combine(Repository.Root, Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page");
+            await tab.Page.ScreenshotAsync(new() { Path = Path.Combine(folder, $"operations-{view}-{name}.png"), FullPage = true });
+            Assert.True(await tab.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
+                $"{view} is too wide");
+            var found = (await tab.Page.RunAxe()).Violations;
+            Assert.True(found.Length == 0,
+                string.Join('\n', found.Select(v => $"{view}: {v.Id}: {v.Help}: {string.Join("; ", v.Nodes.Select(node => node.Html))}")));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+import { act, post } from "./api.js";
+import { confirmed, openDialog } from "./dialogs.js";
+import { badge, button, h, notify } from "./dom.js";
+import { exactTime, number } from "./format.js";
+
+const badges = {
+  dead: ["bad", "Dead"], pending: ["info", "In progress"], scheduled: ["neutral", "Scheduled"], waiting: ["neutral", "Waiting"],
+  done: ["good", "Done"],
+};
+
+export const badgeOf = row => row.state === "pending" && row.error ? badge("warn", "Retrying") : badge(...badges[row.state]);
+
+export const typeOf = row => row.fields.find(field => field.name === "event_type")?.value.slice(0, 100) || "Event without a type";
+
+const facts = pairs => h("dl", pairs.filter(([, value]) => value != null).map(([name, value]) => [h("dt", name), h("dd", value)]));
+
+/** Shows everything about an event. Calls remove after the operator has requeued or deleted it. */
+export function showEvent(row, overview, remove) {
+  const letter = { stream: row.stream, id: row.id };
+  const requeued = `The event was requeued for the group ${row.group}.`;
+  const finish = hasSucceeded => {
+    dialog.close();
+    if (hasSucceeded) remove();
+  };
+  const fields = isMetadata => facts(row.fields.filter(field => field.isMetadata === isMetadata).map(field => [field.name, field.value]));
+  const status = overview.streams.find(stream => stream.name === row.stream)?.groups?.find(status => status.group === row.group);
+  const dialog = openDialog("drawer", typeOf(row),
+    button("Close", () => dialog.close(), { tone: "close" }),
+    row.error && h(`p.banner.${row.state === "dead" ? "bad" : "warn"}`, row.error),
+    h("p.muted", adviceFor(row, status)),
+    row.state === "dead" && overview.mayAct && h("div.actions",
+      button("Requeue", async () => finish(await act("dead-letters/requeue", letter, requeued)), { tone: "primary" }),
+      button("Edit and requeue", () => edit(row, async changes => {
+        await post("dead-letters/requeue", { ...letter, changes });
+        notify(requeued);
+      }, () => finish(true))),
+      button("Delete", async () => {
+        if (await confirmed("Delete this dead letter?", `The group ${row.group} will never handle it. You cannot undo this.`, "Delete")) {
+          finish(await act("dead-letters/delete", letter, "The dead letter was deleted."));
+        }
+      }, { tone: "danger" })),
+    facts([["State", badgeOf(row)], ["Stream", row.stream], ["Group", row.group], ["Id", row.id],
+      [{ dead: "Given up", scheduled: "Due" }[row.state] ?? "Appended", exactTime(row.at)],
+      ["Deliveries", row.deliveries == null ? null : number(row.deliveries)], ["Consumer", row.consumer],
+      ["Trace", overview.traceUrl && /^[0-9a-f]{32}$/.test(row.traceId)
+        ? h("a", { href: overview.traceUrl + row.traceId, target: "_blank", rel: "noreferrer" }, row.traceId) : row.traceId]]),
+    h("h3", "Payload"), h("div.fields", fields(false)),
+    row.stackTrace && [h("h3", "Exception"), h("pre", row.stackTrace)],
+    h("h3", "Metadata"), h("div.fields", fields(true)));
+}
+
+function adviceFor(row, group) {
+  if (group?.isPaused && row.state !== "done") return `The group ${row.group} is paused. Resume it in the overview.`;
+  return {
+    dead: `The group ${row.group} has given up. Fix the cause, and then requeue the event. Only this group receives it again.`,
+    pending: row.error ? "The group retries this event by itself. Fix the cause. To retry at once, pause and resume the group."
+      : "A consumer has received this event, and has not finished it yet.",
+    waiting: row.group ? "The group has not received this event yet. If it stays here, check that the group's service is running."
+      : "This stream has no consumer group.",
+    done: "The handler has returned, or the group has skipped or given up the event. If an effect is missing, read its log.",
+    scheduled: "A running consumer of the stream appends this event when it is due.",
+  }[row.state];
+}
+
+function edit(row, save, done) {
+  const inputs = row.fields.filter(field => field.mayEdit && !/^(trace|occurred_at)/.test(field.name)).map(field => {
+    const input = h("textarea", { rows: Math.min(8, Math.ceil(field.value.length / 60) || 1), spellcheck: "false" }, field.value);
+    // A text area changes line endings, so compare with its own first value.
+    return { ...field, input, original: input.value };
+  }).sort((a, b) => a.isMetadata - b.isMetadata);
+  const [newName, newValue, problem] = [h("input"), h("input"), h("div", { role: "alert" })];
+  const onsubmit = async event => {
+    event.preventDefault();
+    try {
+      const changed = inputs.filter(field => field.input.value !== field.original).map(field => [field.name, field.input.value]);
+      await save(Object.fromEntries(newName.value ? [...changed, [newName.value, newValue.value]] : changed));
+      dialog.close();
+      done();
+    } catch (error) {
+      problem.replaceChildren(h("p.banner.bad", error.message));
+    }
+  };
+  const dialog = openDialog("question", "Edit and requeue", h("form", { onsubmit },
+    h("p.muted", "The changed event replaces the dead letter. It keeps its event id and its hidden fields."),
+    inputs.map(field => h("label", h("span", field.name), field.input)),
+    h("details", h("summary", "Add a field"), h("label", "Name", newName), h("label", "Value", newValue)), problem,
+    h("div.actions", button("Go back", () => dialog.close()), h("button.primary", "Requeue with changes"))));
+}
