@@ -1,7 +1,6 @@
 using AspireRedis.AppHost.Tests;
 using AspireRedis.Coordination;
 using AspireRedis.Testing;
-using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
 using Xunit;
 using static AspireRedis.Operations.Tests.PageHost;
@@ -24,6 +23,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.ShowsAsync("The search is complete.");
         // One row for each group, and none for the acknowledged entry of the dead letter.
         await Expect(tab.Page.Locator("tbody small")).ToHaveTextAsync(["mails → mailers", $"{Orders} → payments", $"{Orders} → sales"]);
+        await tab.AssertAccessibleAsync();
         await tab.PressAsync(tab.Button("mail-requested"));
         await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("The mail server has rejected 'Wrong'");
         await tab.PressAsync(tab.Button("Edit and requeue"));
@@ -129,6 +129,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
     /// <summary>Also takes pictures. <c>PAGE_PICTURES</c> names their folder.</summary>
     [Theory]
+    [Trait("Category", "Long")]
     [InlineData("light", ColorScheme.Light, 1280)]
     [InlineData("dark", ColorScheme.Dark, 1280)]
     [InlineData("phone", ColorScheme.Light, 360)]
@@ -170,9 +171,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
             await tab.Page.ScreenshotAsync(new() { Path = Path.Combine(folder, $"operations-{view}-{name}.png"), FullPage = true });
             Assert.True(await tab.Page.EvaluateAsync<bool>("() => document.documentElement.scrollWidth <= innerWidth"),
                 $"{view} is too wide");
-            var found = (await tab.Page.RunAxe()).Violations;
-            Assert.True(found.Length == 0,
-                string.Join('\n', found.Select(v => $"{view}: {v.Id}: {v.Help}: {string.Join("; ", v.Nodes.Select(node => node.Html))}")));
+            await tab.AssertAccessibleAsync();
         }
     }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
 using AspireRedis.AppHost.Tests;
+using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
 using Xunit;
 
@@ -58,6 +59,13 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
             await page.Keyboard.PressAsync("Tab");
         }
         await page.Keyboard.PressAsync("Enter");
+    }
+
+    public async Task AssertAccessibleAsync()
+    {
+        var found = (await page.RunAxe()).Violations;
+        Assert.True(found.Length == 0,
+            string.Join('\n', found.Select(v => $"{page.Url}: {v.Id}: {v.Help}: {string.Join("; ", v.Nodes.Select(node => node.Html))}")));
     }
 
     public async ValueTask DisposeAsync()

@@ -62,7 +62,7 @@ internal sealed class PageHost : IAsyncDisposable
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
         var host = new PageHost(builder.Build(), servers);
-        host._app.Environment.ApplicationName = "Orders.Api";
+        host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
         {
             (map ?? (app => app.MapOperatorPage(configure: Protect)))(host._app);

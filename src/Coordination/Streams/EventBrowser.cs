@@ -10,6 +10,9 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 {
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
+    // A script unpacks each timer, which takes much longer than reading an entry.
+    private const int MaxTimers = 50;
+
     private static readonly RedisScript s_scheduled = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
 
     /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
@@ -45,7 +48,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                 : await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false);
             while (true)
             {
-                var count = size.CountToBrowse();
+                var count = Math.Min(size.CountToBrowse(), state == EventState.Scheduled ? MaxTimers : int.MaxValue);
                 var rows = await ((state, info) switch
                 {
                     (EventState.Dead, _) => DeadAsync(part, after, count, cancellationToken),
