@@ -24,8 +24,8 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
         page.Dialog += (_, dialog) => opened._errors.Enqueue($"A script has opened a dialog: {dialog.Message}");
         page.Console += (_, message) =>
         {
-            // The browser also logs each error status, which the page shows itself.
-            if (message.Type == "error" && !Regex.IsMatch(message.Text, "status of (401|503)"))
+            // The browser also logs failed requests, which the page shows itself. It aborts them if a network interface changes.
+            if (message.Type == "error" && !Regex.IsMatch(message.Text, "status of (401|503)|ERR_NETWORK_CHANGED"))
             {
                 opened._errors.Enqueue(message.Text);
             }
