@@ -10,7 +10,7 @@ namespace AspireRedis.Packages.Tests;
 public sealed class PackageTests(PackedPackages packages)
 {
     private static readonly string[] s_packages = ["AspireRedis.Client", "AspireRedis.Coordination", "AspireRedis.DistributedLock",
-        "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Topology"];
+        "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
 
     [Fact]
     public void These_and_no_others_are_packed_with_their_symbols()
@@ -24,6 +24,7 @@ public sealed class PackageTests(PackedPackages packages)
     [InlineData("AspireRedis.DistributedLock", "src/DistributedLock")]
     [InlineData("AspireRedis.Hosting", "src/Hosting")]
     [InlineData("AspireRedis.Regions", "src/Regions")]
+    [InlineData("AspireRedis.Testing", "src/Testing")]
     [InlineData("AspireRedis.Topology", "src/Topology")]
     public void A_package_says_what_it_is(string package, string folder)
     {

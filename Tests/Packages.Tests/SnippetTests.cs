@@ -10,7 +10,7 @@ namespace AspireRedis.Packages.Tests;
 /// </summary>
 public sealed partial class SnippetTests
 {
-    private static readonly string[] s_sources = ["samples", "Tests/Packages.Tests/Snippets"];
+    private static readonly string[] s_sources = ["samples", "Tests/Packages.Tests/Snippets", "Tests/Testing.Tests"];
 
     public static TheoryData<string> MarkdownFiles()
     {
@@ -50,6 +50,7 @@ public sealed partial class SnippetTests
     [InlineData("src/Client/README.md")]
     [InlineData("src/DistributedLock/README.md")]
     [InlineData("src/Hosting/README.md")]
+    [InlineData("src/Testing/README.md")]
     [InlineData("src/Topology/README.md")]
     public void The_read_me_has_code(string document)
         => Assert.NotEmpty(Block().Matches(File.ReadAllText(Path.Combine(Repository.Root, document))));

@@ -11,14 +11,14 @@ namespace AspireRedis.Client;
 /// restart would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(
-    RedisDeployment deployment, IConsumerGroups groups, ConsumerGroupService consumers,
+    RegionRole region, IConsumerGroups groups, ConsumerGroupService consumers,
     IOptions<ConsumerHealthOptions> options, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
 
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        if (deployment.IsStandby)
+        if (region.IsStandby)
         {
             return HealthCheckResult.Healthy("This region is a standby, so its consumers read nothing.");
         }

@@ -7,12 +7,12 @@ namespace AspireRedis.Client;
 /// Reports the alarms of recurring jobs and leader services. The result is degraded at worst, because the service can still respond to
 /// requests.
 /// </summary>
-internal sealed class JobHealthCheck(RedisDeployment deployment, JobAlarms alarms) : IHealthCheck
+internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHealthCheck
 {
     private const int MaxProblems = 10;
 
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
-        => Task.FromResult(deployment.IsStandby ? HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.")
+        => Task.FromResult(region.IsStandby ? HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.")
             : alarms.Problems is { Count: > 0 } problems ? HealthCheckResult.Degraded(string.Join(' ', problems.Take(MaxProblems)))
             : HealthCheckResult.Healthy());
 }

@@ -57,7 +57,8 @@ public static class RedisCoordinationServiceCollectionExtensions
         // Only the first deployment can belong to a region.
         Add(provider => DeploymentFactory.Connect(provider, connectionName, guarded: key is null ? services : null));
         // Add this service before the other hosted services, because they need the connection when they start.
-        services.AddSingleton<IHostedService>(provider => Create<ConnectionMonitor>(provider.Deployment(key)));
+        Watch(Create<ConnectionMonitor>);
+        Add(services => new RegionRole(services.GetRequiredService<RedisDeployment>()));
         Add<ILeaseProvider>(services => new RedisLeaseProvider(
             services.GetRequiredService<RedisDeployment>(), services.GetRequiredService<DurableWriter>(),
             services.GetRequiredService<TimeProvider>(), services.GetRequiredService<ILogger<RedisLeaseProvider>>()));
@@ -86,16 +87,18 @@ public static class RedisCoordinationServiceCollectionExtensions
             services, Options(services).SerializerOptions, services.GetRequiredService<ILogger<RedisStore>>()));
         Add<IEventPublisher>(Create<EventPublisher>);
         Add<IChannels>(Create<RedisChannels>);
+        Add<ConsumerFactory>(services => (stream, routes, options) => ActivatorUtilities.CreateInstance<ConsumerGroup>(
+            services, stream, routes, options, services.GetRequiredService<ILogger<ConsumerGroup>>()));
         Add(services => new ConsumerGroupService(services, Options(services).Handlers));
         Add<IRedisCommands>(Create<RedisCommands>);
         Add(_ => new ServerReadings());
-        Host(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
-        Host(services => ActivatorUtilities.CreateInstance<ServerRequirements>(
+        Watch(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
+        Watch(services => ActivatorUtilities.CreateInstance<ServerRequirements>(
             services, Options(services).Durability ?? Durability.Memory));
         // Services stop in reverse order. The jobs come last, because their runs may continue for a while.
         Host(services => services.GetRequiredService<JobService>());
         Host(services => services.GetRequiredService<ConsumerGroupService>());
-        Host(Create<StreamMaintenance>);
+        Watch(Create<StreamMaintenance>);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
         return builder;
 
@@ -103,6 +106,9 @@ public static class RedisCoordinationServiceCollectionExtensions
             => provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName);
 
         void Host(Func<IServiceProvider, IHostedService> create) => services.AddSingleton(provider => create(provider.Deployment(key)));
+
+        void Watch(Func<IServiceProvider, IHostedService> create)
+            => services.Add(new ServerServiceDescriptor(connectionName, provider => create(provider.Deployment(key))));
 
         static T Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
             IServiceProvider provider)

@@ -93,6 +93,9 @@ internal sealed class JobRunner(
         }
     }
 
+    /// <summary>Returns true for the name of a lease that <see cref="RunAsync"/> acquires.</summary>
+    public static bool IsLeaseOfRun(string name) => name.StartsWith($"job:{HashTag.Default}:", StringComparison.Ordinal);
+
     private static bool IsOutage(Exception? e)
         => e is NotDurableException or RedisUnavailableException or RedisOutcomeUnknownException or RegionNotActiveException;
 

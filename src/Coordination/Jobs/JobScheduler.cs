@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Starts the due jobs with one name, and raises their alarms. Every instance does this, and a lease decides each race.</summary>
 internal sealed class JobScheduler(
-    JobDefinition job, JobStore store, JobRunner runner, JobAlarms alarms, IJobClock jobClock, RedisDeployment deployment,
+    JobDefinition job, JobStore store, JobRunner runner, JobAlarms alarms, IJobClock jobClock, RegionRole region,
     TimeProvider clock, ILogger<JobScheduler> logger)
 {
     private const int MaxNamedInAlarm = 3;
@@ -33,7 +33,7 @@ internal sealed class JobScheduler(
             var sleep = RecurringJobState.CheckInterval;
             try
             {
-                await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+                await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
                 var now = await jobClock.NowAsync(stopping).ConfigureAwait(false);
                 if (await DeclareAsync(now, conflict, stopping).ConfigureAwait(false))
                 {

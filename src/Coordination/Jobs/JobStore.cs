@@ -33,14 +33,16 @@ internal sealed class JobStore(
     public Task<Page<KeyValuePair<string, RecurringJobState>>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
         => store.ListAsync<RecurringJobState>($"{name}:{All}", cursor, cancellationToken: cancellationToken);
 
+    public string IndexKeyOf(string name, string index) => records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default);
+
     /// <summary>
     /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not read the records.
     /// </summary>
     public async Task<(string Id, DateTimeOffset At)[]> FirstAsync(
         string name, string index, int count, CancellationToken cancellationToken)
-        => Array.ConvertAll(await storage.ListAsync(
-            records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default), null, count, descending: false,
-            cancellationToken).ConfigureAwait(false), entry => (entry.Id, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Score)));
+        => Array.ConvertAll(
+            await storage.ListAsync(IndexKeyOf(name, index), null, count, descending: false, cancellationToken).ConfigureAwait(false),
+            entry => (entry.Id, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Score)));
 
     /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
     /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>

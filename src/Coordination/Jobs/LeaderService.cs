@@ -15,14 +15,14 @@ namespace AspireRedis.Coordination;
 /// A function that creates the service from a scope. The service can request the lease as <see cref="ILease"/>.
 /// </param>
 /// <param name="scopes">The factory for the scopes.</param>
-/// <param name="deployment">The deployment that holds the lease.</param>
+/// <param name="region">The role of the region. A standby runs no service.</param>
 /// <param name="leases">The provider that acquires the lease.</param>
 /// <param name="alarms">The alarms, for a service that fails or does not stop.</param>
 /// <param name="clock">The clock for pauses.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaderService(
     string name, LeaseOptions options, Func<IServiceProvider, BackgroundService> create, IServiceScopeFactory scopes,
-    RedisDeployment deployment, ILeaseProvider leases, JobAlarms alarms, TimeProvider clock, ILogger<LeaderService> logger)
+    RegionRole region, ILeaseProvider leases, JobAlarms alarms, TimeProvider clock, ILogger<LeaderService> logger)
     : BackgroundService
 {
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
@@ -64,7 +64,7 @@ internal sealed class LeaderService(
     /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
     private async Task TakeTurnAsync(CancellationToken stopping)
     {
-        await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
         if (await leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false) is { } lease)
         {
             await using var leaseScope = lease.ConfigureAwait(false);
@@ -120,7 +120,7 @@ internal sealed class ScopedLease : ILeaseHandle
 
     Lease? ILeaseHandle.Lease => (Lease as ILeaseHandle)?.Lease;
 
-    private ILease Lease
+    public ILease Lease
         => _lease ?? throw new InvalidOperationException("Only leader services and recurring jobs run under a lease.");
 
     /// <summary>Creates a scope for services that run while the lease is held.</summary>

@@ -23,6 +23,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
     public IReadOnlyList<string> Tags { get; }
         = partitions is null ? [HashTag.Default] : [.. Enumerable.Range(0, partitions.Count).Select(partitions.TagOf)];
 
+    public string Name => name;
+
+    /// <summary>Gets the description that is stored.</summary>
+    public string Text => _text;
+
     public Partitions? Partitions => partitions;
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
@@ -36,6 +41,16 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
         => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
 
+    /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
+    public void ThrowIfOther(string? stored)
+    {
+        if (stored is not null && stored != _text)
+        {
+            throw new PartitionException($"'{name}' has {stored} in Redis, but this process uses {_text}. Configure the same partitions "
+                + "in every service. To change them, use a new name.");
+        }
+    }
+
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
         RedisKey key = $"{name}:partitions";
@@ -45,11 +60,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
             : (string?)await deployment.RunAsync(
                 key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
                 .AsReadAsync().ConfigureAwait(false);
-        if (stored is not null && stored != _text)
-        {
-            throw new PartitionException($"'{name}' has {stored} in Redis, but this process uses {_text}. Configure the same partitions "
-                + "in every service. To change them, use a new name.");
-        }
+        ThrowIfOther(stored);
         if (stored is not null)
         {
             Volatile.Write(ref _validUntil, Environment.TickCount64 + RecheckMilliseconds);

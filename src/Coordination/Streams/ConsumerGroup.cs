@@ -12,7 +12,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class ConsumerGroup(
     RedisDeployment deployment, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, DurableWriter writer,
-    DefaultDurability defaults, IRateLimiters limiters, TimeProvider clock, ILogger logger)
+    DefaultDurability defaults, IRateLimiters limiters, TimeProvider clock, ILogger logger) : IConsumer
 {
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
@@ -30,6 +30,8 @@ internal sealed class ConsumerGroup(
     public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
 
     public GroupFailures Failures { get; } = new(options.Group, clock, logger);
+
+    public IEnumerable<string> Problems => Failures.Descriptions;
 
     /// <summary>
     /// Prepares the group before the host starts, so that it misses no event that the host publishes. If Redis is unavailable,

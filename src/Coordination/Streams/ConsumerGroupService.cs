@@ -1,7 +1,6 @@
 using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
@@ -12,7 +11,7 @@ internal sealed record HandlerRegistration(Type Event, string Group, Func<EventT
 /// <summary>Runs the consumer groups of one deployment for the lifetime of the host.</summary>
 internal sealed class ConsumerGroupService : BackgroundService
 {
-    private readonly List<ConsumerGroup> _groups = [];
+    private readonly List<IConsumer> _groups = [];
     private readonly IHostApplicationLifetime? _host;
 
     /// <exception cref="InvalidOperationException">A group has two handlers for one event type.</exception>
@@ -35,8 +34,7 @@ internal sealed class ConsumerGroupService : BackgroundService
             options.Group = group.Key.Group;
             options.Validate();
             EventRoute[] routes = [.. group.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
-            _groups.Add(ActivatorUtilities.CreateInstance<ConsumerGroup>(
-                services, group.Key.Stream, routes, options, services.GetRequiredService<ILogger<ConsumerGroup>>()));
+            _groups.Add(services.GetRequiredService<ConsumerFactory>()(group.Key.Stream, routes, options));
         }
         Registrations = [.. _groups.Select(group => group.Registration)];
     }
@@ -44,7 +42,7 @@ internal sealed class ConsumerGroupService : BackgroundService
     public IReadOnlyList<ConsumerGroupRegistration> Registrations { get; }
 
     /// <summary>Gets a sentence for each kind of work that a group in this process keeps trying without success.</summary>
-    public IEnumerable<string> Failures => _groups.SelectMany(group => group.Failures.Descriptions);
+    public IEnumerable<string> Failures => _groups.SelectMany(group => group.Problems);
 
     public override async Task StartAsync(CancellationToken cancellationToken)
     {

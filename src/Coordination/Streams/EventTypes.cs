@@ -30,6 +30,9 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type. A type without options belongs to its nearest base class that has some.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
+    /// <summary>Returns the description of a type; null if this process has not used it as an event.</summary>
+    public EventType? Find(Type type) => _types.GetValueOrDefault(type);
+
     /// <summary>Returns the partitions of a stream. An unknown stream must be in the default partition.</summary>
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(

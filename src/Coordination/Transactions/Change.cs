@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Something that a commit does. To add a kind, handle it in <see cref="RedisStorage"/> and <c>commit.lua</c>.</summary>
+/// <summary>Something that a commit does. To add a kind, handle it in each <see cref="IStorage"/> and in <c>commit.lua</c>.</summary>
 /// <param name="Key">The key that the change concerns.</param>
 internal abstract record Change(string Key)
 {

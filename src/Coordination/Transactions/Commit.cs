@@ -33,6 +33,9 @@ internal sealed class Commit(IStorage storage, Durability? durability)
     /// <summary>Gets or sets a value indicating whether an event handler has made one of the transactions.</summary>
     public bool IsOfHandler { get; set; }
 
+    /// <summary>Gets or sets a value indicating whether one of the functions has run for the first time. Tests can refuse this.</summary>
+    public bool HasFirstRun { get; set; }
+
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 
     /// <summary>Gets the written records whose locks must be free, because this commit does not hold them.</summary>

@@ -76,6 +76,9 @@ internal sealed class RecordTypes(IReadOnlyDictionary<Type, RecordOptions> confi
     /// <exception cref="InvalidOperationException">The type has no valid and unique name.</exception>
     public RecordType Of<T>() => _types.GetOrAdd(typeof(T), static (type, types) => types.Create(type), this);
 
+    /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
+    public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
+
     private RecordType Create(Type type)
     {
         var options = configured.GetValueOrDefault(type);

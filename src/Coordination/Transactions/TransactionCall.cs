@@ -164,6 +164,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         {
             commit.Add(run.Transaction);
             commit.IsOfHandler |= IsOfHandler;
+            commit.HasFirstRun |= Runs == 1;
         }
         return _isCommitting;
     }

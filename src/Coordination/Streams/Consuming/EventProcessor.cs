@@ -129,7 +129,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             ? routes.ElementAtOrDefault(Array.IndexOf(_eventNames, name)) : routes[0];
 
     /// <summary>Returns true if Redis or its replicas have caused an exception, which would have happened with any event.</summary>
-    private static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
+    public static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
         || failure is NotDurableException or RegionNotActiveException
             or RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured }
         || (failure is RedisException or RedisTimeoutException && RedisFailure.Of(failure) != RedisFailureKind.Final));

@@ -1,0 +1,13 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The role of this process's region, for services that need nothing else from the deployment.</summary>
+/// <param name="deployment">The deployment; null if the data is in memory, which is always active.</param>
+internal sealed class RegionRole(RedisDeployment? deployment)
+{
+    /// <inheritdoc cref="RedisDeployment.IsStandby"/>
+    public bool IsStandby => deployment is { IsStandby: true };
+
+    /// <inheritdoc cref="RedisDeployment.WaitUntilActiveAsync"/>
+    public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
+        => deployment?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
+}

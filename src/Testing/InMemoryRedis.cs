@@ -1,0 +1,143 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Testing;
+
+/// <summary>Keeps the data of one deployment in memory. A test uses it to wait for work, to read events, and to provoke faults.</summary>
+/// <remarks>Add it to a host with <c>UseInMemoryRedis</c>; see docs/testing.md. Safe for concurrent use.</remarks>
+public sealed class InMemoryRedis
+{
+    /// <summary>Initializes an empty deployment.</summary>
+    /// <param name="clock">The clock for timers, retries, jobs and expiry, usually a <see cref="FakeTimeProvider"/>.</param>
+    public InMemoryRedis(TimeProvider clock)
+    {
+        ArgumentNullException.ThrowIfNull(clock);
+        State = new MemoryState(clock);
+    }
+
+    /// <summary>Gets the clock.</summary>
+    public TimeProvider Clock => State.Clock;
+
+    /// <summary>Gets or sets the maximum real time that <see cref="WaitUntilIdleAsync"/> waits. The default is 30 s.</summary>
+    public TimeSpan IdleTimeout { get; set; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// Gets or sets a value indicating whether each handled event is delivered once more, as if the process had crashed before it
+    /// acknowledged the event. The default is false.
+    /// </summary>
+    public bool DeliverEventsTwice { get => State.DeliverEventsTwice; set => State.DeliverEventsTwice = value; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a conflict. The default
+    /// is false.
+    /// </summary>
+    public bool RunTransactionsTwice { get => State.RunTransactionsTwice; set => State.RunTransactionsTwice = value; }
+
+    internal MemoryState State { get; }
+
+    /// <summary>Waits until all due events, channel messages and jobs have been handled, including those that they cause.</summary>
+    /// <remarks>Does not wait for timers and retries that are due later, for paused groups, or for leader services.</remarks>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="TimeoutException">Work was still running after <see cref="IdleTimeout"/>. The message names it.</exception>
+    public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(IdleTimeout);
+        HashSet<string> triedJobs = [];
+        while (true)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var (busy, startJob, changed) = State.Read(() =>
+            {
+                var work = State.Busy.ToList();
+                var start = work.Count > 0 ? null
+                    : State.Hosts.Select(host => host.FindDueJob(triedJobs)).FirstOrDefault(found => found is not null);
+                return (work, start, State.Changed);
+            });
+            startJob?.Invoke();
+            if (busy.Count == 0 && startJob is null)
+            {
+                return;
+            }
+            if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested && busy.Count > 0)
+            {
+                throw new TimeoutException($"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. If it "
+                    + "waits for a fake clock, advance that clock first.");
+            }
+            await (startJob is null ? changed.WaitAsync(timeout.Token) : Task.CompletedTask)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Advances the fake clock. Stops at each timer, retry and job on the way, and waits until its work is done.</summary>
+    /// <remarks>To skip time instead, as in an outage, advance the clock yourself and call <see cref="WaitUntilIdleAsync"/>.</remarks>
+    /// <param name="period">The time that passes.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The period is negative.</exception>
+    /// <exception cref="InvalidOperationException">The clock is not a <see cref="FakeTimeProvider"/>.</exception>
+    /// <inheritdoc cref="WaitUntilIdleAsync" path="/exception"/>
+    public async Task AdvanceAsync(TimeSpan period, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(period, TimeSpan.Zero);
+        var clock = Clock as FakeTimeProvider ?? throw new InvalidOperationException(
+            $"A {Clock.GetType().Name} cannot be advanced. Register a FakeTimeProvider as the application's TimeProvider.");
+        var end = clock.GetUtcNow() + period;
+        await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
+        while (clock.GetUtcNow() is var now && now < end)
+        {
+            var next = State.Read(() => State.Deadlines.Concat(State.Hosts.SelectMany(host => host.Deadlines)).Append(end).Min());
+            clock.Advance(next > now ? next - now : TimeSpan.Zero);
+            await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Returns the events of a type that have been published so far, oldest first. Timers count when they have fired.</summary>
+    public IReadOnlyList<T> Published<T>()
+        where T : class => State.Read(() => EventsOf<T>().Select(found => found.Event).ToList());
+
+    /// <summary>Returns the dead letters of all streams.</summary>
+    public IReadOnlyList<DeadLetter> DeadLetters()
+        => State.Read(() => State.Streams.SelectMany(stream => stream.DeadLetters).Select(dead => dead.Letter).ToList());
+
+    /// <summary>Delivers published events to all groups again, with their original ids. This simulates duplicates that come late.</summary>
+    /// <param name="predicate">Selects the events; null for all events of the type.</param>
+    /// <returns>The number of selected events.</returns>
+    public int Redeliver<T>(Func<T, bool>? predicate = null)
+        where T : class => State.Change(() =>
+        {
+            var events = EventsOf<T>().Where(found => predicate?.Invoke(found.Event) ?? true).ToList();
+            events.ForEach(found => found.Stream.Deliver(found.Entry));
+            return events.Count;
+        });
+
+    /// <summary>
+    /// Loses the reply to the next commit that writes a record, or publishes or schedules an event, of a type. The commit takes effect, but
+    /// its caller gets a <see cref="RedisOutcomeUnknownException"/>.
+    /// </summary>
+    public void LoseNextReply<T>()
+        where T : class => State.Change(() => State.RepliesToLose.Add(typeof(T)));
+
+    /// <summary>Takes leases from their holders, as if they had expired during a pause. The next waiters get them.</summary>
+    /// <param name="prefix">The name of a lease, or its beginning. Leader services use <c>leader:</c>, and jobs use <c>job:</c>.</param>
+    /// <exception cref="InvalidOperationException">No such lease is held.</exception>
+    public void LoseLeases(string prefix)
+    {
+        ArgumentNullException.ThrowIfNull(prefix);
+        State.Change(() => State.Leases.Lose(prefix));
+    }
+
+    private IEnumerable<(StoredStream Stream, StoredEntry Entry, T Event)> EventsOf<T>()
+    {
+        if (State.Publishers.Select(events => events.Find(typeof(T))).OfType<EventType>().MaxBy(type => type.Version) is { } type)
+        {
+            var stream = State.StreamOf(type.Stream.Name);
+            foreach (var entry in stream.Entries.Where(entry => entry.EventName == type.Name && entry.OnlyFor is null))
+            {
+                if (type.Decode(entry.Fields) is T decoded)
+                {
+                    yield return (stream, entry, decoded);
+                }
+            }
+        }
+    }
+}

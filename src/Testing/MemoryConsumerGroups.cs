@@ -1,0 +1,82 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Testing;
+
+/// <inheritdoc cref="IConsumerGroups"/>
+internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups
+{
+    public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
+        => state.CallAsync<IReadOnlyList<ConsumerGroupStatus>>(() =>
+        [
+            .. state.Streams.Where(stream => events.Streams.Any(known => known.Name == stream.Name))
+                .SelectMany(stream => stream.Groups.Values.Select(group => Describe(stream, group))),
+        ], cancellationToken);
+
+    public Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => state.CallAsync(() => Find(stream, group) is { } found ? Describe(state.StreamOf(stream), found) : null, cancellationToken);
+
+    public Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+        => state.CallAsync(() => state.StreamOf(stream).CreateGroup(group, from), cancellationToken);
+
+    public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(
+        () => Find(stream, group) is { Consumers.Count: > 0 }
+            ? throw new NotSupportedException($"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.")
+            : state.StreamOf(stream).Groups.Remove(group),
+        cancellationToken);
+
+    public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
+        => state.CallAsync(() => (Find(stream, group)?.IsPaused = true) is not null, cancellationToken);
+
+    public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(() =>
+    {
+        var found = Find(stream, group);
+        if (found is { IsPaused: true })
+        {
+            found.IsPaused = false;
+            found.Open.ForEach(open => open.RetryAt = default);
+        }
+        return found is not null;
+    }, cancellationToken);
+
+    public Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+        => state.CallAsync(() =>
+        {
+            var found = Find(stream, group) ?? throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
+            found.Epoch++;
+            found.StartAt(from);
+            return found.Epoch;
+        }, cancellationToken);
+
+    public Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
+        => state.CallAsync<long>(() => state.StreamOf(stream).Timers.Count, cancellationToken);
+
+    public Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
+        string stream, int count = 100, CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, 10_000);
+        return state.CallAsync<IReadOnlyList<ScheduledEvent>>(() =>
+        [
+            .. from timer in state.StreamOf(stream).Timers.Take(count)
+               let name = timer.Name.Split(':', 2)
+               select new ScheduledEvent(name[0], name[1], timer.DueAt),
+        ], cancellationToken);
+    }
+
+    private StoredGroup? Find(string stream, string group)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        return state.StreamOf(stream).Groups.GetValueOrDefault(group);
+    }
+
+    private ConsumerGroupStatus Describe(StoredStream stream, StoredGroup group)
+    {
+        var pending = group.Open.FindAll(open => open.IsPending);
+        return new(stream.Name, group.Name, group.Open.Count - pending.Count + stream.Timers.Count(timer => timer.DueAt <= state.Now),
+            pending.Count, pending.Max(open => (TimeSpan?)(state.Now - StreamFields.AppendedAt(open.Entry.Id))), group.Consumers.Count,
+            stream.DeadLetters.Count, SilentFor: null)
+        {
+            IsPaused = group.IsPaused,
+        };
+    }
+}

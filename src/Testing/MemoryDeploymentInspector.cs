@@ -1,0 +1,21 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Failover;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.Testing;
+
+/// <summary>Describes memory as a primary that has no replicas and cannot fail.</summary>
+internal sealed class MemoryDeploymentInspector : IDeploymentInspector, IHealthCheck
+{
+    private static readonly DeploymentStatus s_status = new("memory", [], null, null);
+
+    public FailoverReport? LastFailover => null;
+
+    public Task<DeploymentStatus> DescribeAsync(CancellationToken cancellationToken = default) => Task.FromResult(s_status);
+
+    public Task<IReadOnlyList<ShardStatus>> DescribeShardsAsync(CancellationToken cancellationToken = default)
+        => Task.FromResult<IReadOnlyList<ShardStatus>>([new(0, null, s_status)]);
+
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+        => Task.FromResult(HealthCheckResult.Healthy("The data is in memory."));
+}

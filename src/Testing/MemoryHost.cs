@@ -1,0 +1,57 @@
+using System.Text;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing;
+
+/// <summary>Gives a test access to the jobs of one host.</summary>
+/// <remarks>
+/// The host's schedulers run as in production. A test cannot know when they have noticed a jump of the clock, so it starts due jobs itself.
+/// It competes for their leases like another instance.
+/// </remarks>
+internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStore store, JobRunner runner, IRecurringJobs jobs)
+    : IHostedService, IDisposable
+{
+    // Never disposed, because a stuck job may outlive the host.
+    private readonly CancellationTokenSource _stopping = new();
+
+    public bool HasStopped => _stopping.IsCancellationRequested;
+
+    /// <summary>Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.</summary>
+    public IEnumerable<DateTimeOffset> Deadlines => DueTimes().Select(job => job.At > state.Now ? job.At : state.Now.AddSeconds(1));
+
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        state.Change(() => state.Hosts.Add(this));
+        // This stores the jobs. Otherwise, a test could advance its clock first, and the jobs would miss their occurrences.
+        return jobs.ListAsync(cancellationToken);
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) => _stopping.CancelAsync();
+
+    public void Dispose() => state.Change(() => _ = _stopping.CancelAsync());
+
+    /// <summary>Returns an action that starts a due job; null if there is none.</summary>
+    /// <param name="tried">The records of the jobs that were returned before. If such a job is unchanged, it may not start yet.</param>
+    public Action? FindDueJob(HashSet<string> tried)
+    {
+        var (job, id, _) = DueTimes().Where(due => due.At <= state.Now).OrderBy(due => due.At).FirstOrDefault(
+            due => tried.Add(Encoding.UTF8.GetString(state.ValueOf(records.Of<RecurringJobState>().KeyOf(due.Id)).Value!.Value.Span)));
+        return job is null ? null : () => Background.Start(() => runner.RunAsync(job, id, _stopping.Token, _stopping.Token));
+    }
+
+    private IEnumerable<(JobDefinition Job, string Id, DateTimeOffset At)> DueTimes()
+        => from job in store.Jobs
+           where !HasStopped
+           from entry in state.Indexes.GetValueOrDefault(store.IndexKeyOf(job.Name, JobStore.Due)) ?? []
+           select (job, entry.Key, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Value));
+}
+
+/// <summary>Lets jobs start by the clock of the test.</summary>
+internal sealed class MemoryJobClock(MemoryState state) : IJobClock
+{
+    public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
+        // Like Redis, this returns whole milliseconds. The index of due jobs has no finer times.
+        => Task.FromResult(DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetUtcNow().ToUnixTimeMilliseconds()));
+}

@@ -1,0 +1,144 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Testing;
+
+/// <summary>All data of a deployment, behind one lock. Use the collections only inside <see cref="Read"/> or <c>Change</c>.</summary>
+/// <remarks>
+/// The data contains deadlines instead of timers, and each access first applies those that have passed. A timer could start just after a
+/// test has advanced its clock, and would then never fire.
+/// </remarks>
+internal sealed class MemoryState
+{
+    private static readonly TimeSpan s_maxSleep = TimeSpan.FromDays(1);
+
+    private readonly Lock _lock = new();
+    private readonly SortedDictionary<string, StoredStream> _streams = new(StringComparer.Ordinal);
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    public MemoryState(TimeProvider clock)
+    {
+        (Clock, Leases) = (clock, new LeaseTable(this));
+        _ = Background.Run(FollowClockAsync);
+    }
+
+    public TimeProvider Clock { get; }
+
+    /// <summary>Gets the time of the current access.</summary>
+    public DateTimeOffset Now { get; private set; }
+
+    public bool DeliverEventsTwice { get; set; }
+
+    public bool RunTransactionsTwice { get; set; }
+
+    public List<Type> RepliesToLose { get; } = [];
+
+    public Dictionary<string, (StoredValue Stored, DateTimeOffset? ExpiresAt)> Records { get; } = [];
+
+    public Dictionary<string, Dictionary<string, double>> Indexes { get; } = [];
+
+    /// <summary>Gets the description of the partitions of each record type and stream.</summary>
+    public Dictionary<string, string> Layouts { get; } = [];
+
+    public LeaseTable Leases { get; }
+
+    public IEnumerable<StoredStream> Streams => _streams.Values;
+
+    public List<MemorySubscription> Subscriptions { get; } = [];
+
+    /// <summary>Gets the event types of each host that has committed. They know the streams and encodings of its events.</summary>
+    public HashSet<EventTypes> Publishers { get; } = [];
+
+    public List<MemoryHost> Hosts { get; } = [];
+
+    /// <summary>Gets a task that completes at the next change.</summary>
+    public Task Changed => _changed.Task;
+
+    /// <summary>Gets a description of each handler and job that is running.</summary>
+    public IEnumerable<string> Busy => Streams.SelectMany(stream => stream.Busy).Concat(Leases.RunningJobs)
+        .Concat(Subscriptions.Where(subscription => subscription.IsBusy).Select(subscription => $"the channel {subscription.Type.Name}"));
+
+    /// <summary>Gets the times at which timers fire, retries start, and leases or their waits expire.</summary>
+    public IEnumerable<DateTimeOffset> Deadlines => Streams.SelectMany(stream => stream.Deadlines).Concat(Leases.Deadlines);
+
+    public StoredStream StreamOf(string name)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        return _streams.TryGetValue(name, out var stream) ? stream : _streams[name] = new StoredStream(this, name);
+    }
+
+    public StoredValue ValueOf(string key)
+        => Records.TryGetValue(key, out var record) && !(record.ExpiresAt <= Now) ? record.Stored : StoredValue.Missing;
+
+    public void EnsureLayout(PartitionLayout layout, bool store)
+    {
+        layout.ThrowIfOther(Layouts.GetValueOrDefault(layout.Name));
+        if (store)
+        {
+            Layouts[layout.Name] = layout.Text;
+        }
+    }
+
+    public T Read<T>(Func<T> read)
+    {
+        // A nested access must not change the collections that the outer one enumerates.
+        var isNested = _lock.IsHeldByCurrentThread;
+        lock (_lock)
+        {
+            if (!isNested && Clock.GetUtcNow() is var now && now != Now)
+            {
+                Now = now;
+                StartDueWork();
+            }
+            return read();
+        }
+    }
+
+    public T Change<T>(Func<T> change) => Read(() =>
+    {
+        var result = change();
+        StartDueWork();
+        Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        return result;
+    });
+
+    public void Change(Action change) => Change(() =>
+    {
+        change();
+        return true;
+    });
+
+    /// <summary>Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.</summary>
+    public async Task<T> CallAsync<T>(Func<T> change, CancellationToken cancellationToken)
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        cancellationToken.ThrowIfCancellationRequested();
+        return Change(change);
+    }
+
+    private void StartDueWork()
+    {
+        Leases.Update();
+        foreach (var stream in Streams)
+        {
+            stream.StartDueWork();
+        }
+    }
+
+    /// <summary>Applies the deadlines while nothing else accesses the data. Without deadlines, nothing keeps this loop in memory.</summary>
+    private async Task FollowClockAsync()
+    {
+        while (true)
+        {
+            var (changed, now, next) = Read(() => (Changed, Now, Deadlines.Min(deadline => (DateTimeOffset?)deadline)));
+            var sleep = next is null ? Timeout.InfiniteTimeSpan
+                : TimeSpan.FromTicks(Math.Clamp((next.Value - now).Ticks, TimeSpan.TicksPerMillisecond, s_maxSleep.Ticks));
+            var woken = changed.WaitAsync(sleep, Clock);
+            // If the clock has jumped since the read, the timer is late by as much.
+            if (next is null || Clock.GetUtcNow() - now < TimeSpan.FromMilliseconds(10))
+            {
+                await woken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using AspireRedis.Coordination;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing;
+
+/// <summary>An entry of a stream.</summary>
+/// <param name="Id">The id, which is unique in all partitions.</param>
+/// <param name="Key">The key that the partition would have in Redis.</param>
+/// <param name="Fields">The encoded event. Each delivery decodes it, so tests notice types that JSON cannot restore.</param>
+/// <param name="OnlyFor">The group whose dead letter was requeued; null for an entry that all groups get.</param>
+internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Fields, string? OnlyFor)
+{
+    public string EventName { get; } = StreamFields.Find(Fields, StreamFields.RawEventType)!;
+}
+
+/// <summary>A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.</summary>
+internal sealed class StoredStream(MemoryState state, string name)
+{
+    private long _lastTime;
+    private long _sequence;
+
+    public string Name => name;
+
+    public List<StoredEntry> Entries { get; } = [];
+
+    /// <summary>Gets the timers, ordered by time.</summary>
+    public List<(string Name, DateTimeOffset DueAt, string Key, NameValueEntry[] Fields)> Timers { get; } = [];
+
+    public SortedDictionary<string, StoredGroup> Groups { get; } = new(StringComparer.Ordinal);
+
+    public List<(DeadLetter Letter, StoredEntry Entry)> DeadLetters { get; } = [];
+
+    public IEnumerable<string> Busy => Groups.Values.Where(group => group.IsBusy).Select(group => $"the group {group.Name} of {name}");
+
+    public IEnumerable<DateTimeOffset> Deadlines
+        => Groups.Values.SelectMany(group => group.Deadlines).Concat(Timers.Take(FiresTimers ? 1 : 0).Select(timer => timer.DueAt));
+
+    // In production, the consumers publish the due events.
+    private bool FiresTimers => Groups.Values.Any(group => group.IsReading);
+
+    /// <summary>Returns an id that is higher than all earlier ones.</summary>
+    public string NextId() => $"{_lastTime = Math.Max(_lastTime, state.Now.ToUnixTimeMilliseconds())}-{++_sequence}";
+
+    public string Append(string key, NameValueEntry[] fields, string? onlyFor = null)
+    {
+        Entries.Add(new(NextId(), key, fields, onlyFor));
+        Deliver(Entries[^1]);
+        return Entries[^1].Id;
+    }
+
+    public void Deliver(StoredEntry entry)
+    {
+        foreach (var group in Groups.Values)
+        {
+            group.Add(entry);
+        }
+    }
+
+    public void Schedule(string timer, DateTimeOffset dueAt, string key, NameValueEntry[] fields)
+    {
+        Unschedule(timer);
+        Timers.Insert(Timers.FindLastIndex(other => other.DueAt <= dueAt) + 1, (timer, dueAt, key, fields));
+    }
+
+    public void Unschedule(string timer) => Timers.RemoveAll(other => other.Name == timer);
+
+    /// <returns>true if the group was created; false if it already exists.</returns>
+    public bool CreateGroup(string group, StartPosition from)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        var isNew = Groups.TryAdd(group, new StoredGroup(state, this, group));
+        if (isNew)
+        {
+            Groups[group].StartAt(from);
+        }
+        return isNew;
+    }
+
+    public void StartDueWork()
+    {
+        while (Timers is [var first, ..] && first.DueAt <= state.Now && FiresTimers)
+        {
+            Timers.RemoveAt(0);
+            Append(first.Key, first.Fields);
+        }
+        foreach (var group in Groups.Values)
+        {
+            group.StartDueWork();
+        }
+    }
+}
