@@ -43,7 +43,7 @@ internal static class OrderEndpoints
         LiveStreams streams, HttpResponse response)
         => await OrderFeed.StepsAsync(orders, store, orderId) is not { Count: > 0 } steps ? Unknown(orderId)
             // Browsers reconnect after the end of a stream, until they receive status 204.
-            : OrderFeed.IsOver(steps) && lastEventId >= steps.Count ? TypedResults.NoContent()
+            : feed.IsOver(steps) && lastEventId >= steps.Count ? TypedResults.NoContent()
             : streams.Answer(response, token => feed.ReadAsync(orderId, Math.Max(0, lastEventId ?? 0), token));
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(

@@ -12,7 +12,7 @@ namespace AspireRedis.Orders.Viewing;
 internal sealed record OrderUpdate(string OrderId, string Status, DateTimeOffset At);
 
 /// <summary>Sends the steps of an order to browsers.</summary>
-internal sealed class OrderFeed(OrderStore orders, IRedisStore store)
+internal sealed class OrderFeed(OrderStore orders, IRedisStore store, TimeProvider clock)
     : LiveView<OrderChanged, List<OrderUpdate>>(changed => changed.OrderId, orderId => StepsAsync(orders, store, orderId))
 {
     // Some orders never reach their last step: the mailbox does not exist, or no late payment arrives for a cancelled order.
@@ -27,8 +27,8 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store)
             ? [.. steps!, new(orderId, "mailed", mailed)] : [.. steps ?? []];
     }
 
-    public static bool IsOver(List<OrderUpdate> steps) => steps is [] or [.., { Status: "rejected" or "refunded" or "mailed" }]
-        || (steps[^1].Status is "confirmed" or "cancelled" && DateTimeOffset.UtcNow - steps[^1].At > s_maxDelay);
+    public bool IsOver(List<OrderUpdate> steps) => steps is [] or [.., { Status: "rejected" or "refunded" or "mailed" }]
+        || (steps[^1].Status is "confirmed" or "cancelled" && clock.GetUtcNow() - steps[^1].At > s_maxDelay);
 
     public async IAsyncEnumerable<SseItem<OrderUpdate>> ReadAsync(
         string orderId, int sent, [EnumeratorCancellation] CancellationToken cancellationToken)

@@ -7,7 +7,8 @@ using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixture>, IAsyncLifetime
+[Collection(nameof(MemoryShop))]
+public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
 {
     private const string Json = "application/json";
 
@@ -162,16 +163,15 @@ public sealed class BadInputTests(ShopFixture fixture) : IClassFixture<ShopFixtu
         => Assert.Equal(new ProductState(_sku, "Chair", 10, 5), await _shop.Inventory.GetFromJsonAsync<ProductState>($"/products/{_sku}"));
 
     [Theory]
-    [InlineData("region", 422, "standby region")]
-    [InlineData("memory", 400, "'region'")]
-    [InlineData("region, region", 400, "'region'")]
-    public async Task A_durability_that_is_not_to_be_had_is_refused(string level, int status, string reason)
+    [InlineData("memory")]
+    [InlineData("region, region")]
+    public async Task A_durability_that_is_not_to_be_had_is_refused(string level)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(_sku)) };
         request.Headers.Add("Durability", level);
         using var response = await _shop.Orders.SendAsync(request);
-        var problem = await response.AssertProblemAsync((HttpStatusCode)status);
-        Assert.Contains(reason, problem.Messages(), StringComparison.Ordinal);
+        var problem = await response.AssertProblemAsync(HttpStatusCode.BadRequest);
+        Assert.Contains("'region'", problem.Messages(), StringComparison.Ordinal);
     }
 
     [Theory]

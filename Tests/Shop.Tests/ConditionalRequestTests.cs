@@ -4,7 +4,8 @@ using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class ConditionalRequestTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
     private readonly string _path = $"/products/{ShopSystem.NewSku()}";

@@ -2,7 +2,8 @@ using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class DeclinedPaymentTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 

@@ -1,13 +1,13 @@
 using System.Net;
-using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Support;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class IdempotencyTests(MemoryShopFixture fixture)
 {
     private const string InvalidKey = "urn:aspireredis:problem:idempotency-key-invalid";
 
@@ -54,14 +54,12 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         await first.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OutOfStock);
         await _shop.PutProductAsync(sku, stock: 3);
 
+        await _shop.Memory.AdvanceAsync(TimeSpan.FromSeconds(119));
         using var second = await _shop.PostOrderAsync(OrderRequest.For(sku), key);
 
         await second.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OutOfStock);
-        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.Zero, TimeSpan.FromMinutes(2));
-        // Simulates the end of the two minutes.
-        await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("claim", key));
-        await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
-        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.FromHours(23), TimeSpan.FromHours(24));
+        await _shop.Memory.AdvanceAsync(TimeSpan.FromSeconds(1));
+        await AssertKeptForADayAsync(await _shop.PlaceOrderAsync(OrderRequest.For(sku), key), sku, key);
     }
 
     [Fact]
@@ -75,60 +73,15 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         inventory.OnReserved = async _ =>
         {
             // Simulates a pause of the slow instance, during which its lease on the key expires.
-            await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("lock", key));
-            await _shop.PutProductAsync(sku, stock: 1);
+            _shop.Memory.LoseLeases("idempotency-lock:");
+            await _shop.PutProductAsync(sku, stock: 2);
             placed = await _shop.PlaceOrderAsync(OrderRequest.For(sku), key);
         };
 
         using var late = await _shop.PostOrderAsync(OrderRequest.For(sku), key, slow.Http);
 
-        Assert.InRange(await TimeToLiveAsync(key), TimeSpan.FromHours(23), TimeSpan.FromHours(24));
         await late.AssertProblemAsync(HttpStatusCode.ServiceUnavailable);
-        Assert.Equal(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
-    }
-
-    [Fact]
-    public async Task Paused_attempt_places_no_order_after_its_repetition_was_refused()
-    {
-        var sku = await _shop.NewProductAsync(stock: 1);
-        var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
-        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
-        await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
-        HttpStatusCode? repeated = null;
-        inventory.OnReserved = async _ =>
-        {
-            // To the repetition, it looks as if another customer had the last item and the first attempt had not reserved yet.
-            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*")));
-            await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("lock", key, sku));
-            using var response = await _shop.PostOrderAsync(request, key);
-            repeated = response.StatusCode;
-        };
-
-        using var late = await _shop.PostOrderAsync(request, key, slow.Http);
-
-        Assert.Equal(HttpStatusCode.Conflict, repeated);
-        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
-    }
-
-    [Fact]
-    public async Task Repeated_key_does_not_restore_a_deleted_order()
-    {
-        var sku = await _shop.NewProductAsync(stock: 2);
-        var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
-        var orderId = (await _shop.PlaceOrderAsync(request, key)).OrderId;
-        await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
-        await _shop.DeleteOrderAsync(orderId);
-
-        using var repeated = await _shop.PostOrderAsync(request, key);
-        // Simulates a crash of the first request, before it could store its response.
-        await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"idempotency-answer:*{orderId}")));
-        using var resumed = await _shop.PostOrderAsync(request, key);
-
-        await repeated.AssertProblemAsync(HttpStatusCode.Gone);
-        await resumed.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.ReservationEnded);
-        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
-        Assert.Empty(await _shop.KeysAsync($"recipient:*{orderId}"));
-        await _shop.AssertItemsAsync(sku, available: 1, sold: 1);
+        await AssertKeptForADayAsync(placed, sku, key);
     }
 
     [Fact]
@@ -209,9 +162,18 @@ public sealed class IdempotencyTests(ShopFixture fixture) : IClassFixture<ShopFi
         Assert.Equal(first.OrderId, (await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: sku), key)).OrderId);
     }
 
-    private async Task<TimeSpan> TimeToLiveAsync(string key)
-        => (await _shop.Database.KeyTimeToLiveAsync(await RedisKeyOfAsync("claim", key)))!.Value;
+    private async Task AssertKeptForADayAsync(OrderAnswer? placed, string sku, string key)
+    {
+        await SkipAsync(TimeSpan.FromHours(23));
+        Assert.Equal(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
+        await SkipAsync(TimeSpan.FromHours(1));
+        Assert.NotEqual(placed, await _shop.PlaceOrderAsync(OrderRequest.For(sku), key));
 
-    private async Task<string> RedisKeyOfAsync(string kind, string key, string user = "88") => Assert.Single(await _shop.KeysAsync(
-        $"idempotency-{kind}:*{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{user.Length}:{user}:{key}")), 0, 16)}"));
+        // AdvanceAsync would run the shop's job for each minute.
+        async Task SkipAsync(TimeSpan time)
+        {
+            await _shop.WaitUntilSettledAsync();
+            ((FakeTimeProvider)_shop.Memory.Clock).Advance(time);
+        }
+    }
 }

@@ -1,12 +1,12 @@
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>Tests the product list, and the list of a customer's orders.</summary>
-public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class ListTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -53,6 +53,7 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
         for (var i = 0; i < 5; i++)
         {
             placed.Add((await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: customer))).OrderId);
+            await _shop.Memory.AdvanceAsync(TimeSpan.FromSeconds(1));
         }
         var newestFirst = Enumerable.Reverse(placed).ToList();
 
@@ -66,12 +67,9 @@ public sealed class ListTests(ShopFixture fixture) : IClassFixture<ShopFixture>
         Assert.Equal(newestFirst[2..4], second.Orders.Select(o => o.OrderId));
         Assert.Null(second.Next);
         Assert.All(first.Orders, o => Assert.Equal((customer, 49.90m, sku), (o.UserId, o.Total, Assert.Single(o.Lines).Sku)));
-        await Eventually.HoldsAsync(async () =>
-        {
-            var all = await _shop.ListOrdersAsync(customer, 100);
-            Assert.Equal(5, all.Orders.Count);
-            Assert.All(all.Orders, o => Assert.Equal("confirmed", o.Status));
-        }, "the list contains the new order and the current statuses");
+        var all = await _shop.ListOrdersAsync(customer, 100);
+        Assert.Equal(5, all.Orders.Count);
+        Assert.All(all.Orders, o => Assert.Equal("confirmed", o.Status));
 
         Assert.Empty((await _shop.ListOrdersAsync("nobody", 2)).Orders);
     }

@@ -7,7 +7,8 @@ using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class LiveUpdateTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class LiveUpdateTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -55,7 +56,7 @@ public sealed class LiveUpdateTests(ShopFixture fixture) : IClassFixture<ShopFix
     [Fact]
     public async Task Stream_of_an_old_order_without_a_mail_ends()
     {
-        var then = DateTimeOffset.UtcNow.AddHours(-1);
+        var then = _shop.Memory.Clock.GetUtcNow().AddHours(-1);
         var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, then), new(OrderStatus.Confirmed, then)]);
         await _shop.OrdersInstance.Get<IRedisStore>().WriteAsync(tx => tx.Set(order.OrderId, order));
 

@@ -5,7 +5,8 @@ using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class OpenApiTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class OpenApiTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 

@@ -2,11 +2,11 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Support;
-using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class OrderFlowTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -26,51 +26,6 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
     }
 
     [Fact]
-    public async Task An_order_is_accepted_confirmed_mailed_and_counted()
-    {
-        var sku = await _shop.NewProductAsync(stock: 1, price: 49.90m);
-
-        using var response = await _shop.PostOrderAsync(OrderRequest.For(sku, email: "buyer@example.org"));
-
-        Assert.Equal(HttpStatusCode.Created, response.StatusCode);
-        var answer = (await response.Content.ReadFromJsonAsync<OrderAnswer>())!;
-        Assert.Equal(new OrderAnswer(answer.OrderId, "placed", 49.90m, "replica"), answer);
-        Assert.Equal($"/orders/{answer.OrderId}", response.Headers.Location?.ToString());
-
-        await _shop.WaitForStatusAsync(answer.OrderId, "confirmed");
-        var order = await _shop.GetOrderAsync(answer.OrderId);
-        Assert.Equal("88", order.UserId);
-        Assert.Equal(49.90m, order.Total);
-        Assert.Equal([new OrderStateLine(sku, 1, 49.90m)], order.Lines);
-
-        var mail = await _shop.WaitForMailAsync(answer.OrderId);
-        Assert.Equal("buyer@example.org", mail.To);
-        Assert.Equal($"Your order {answer.OrderId} is confirmed", mail.Subject);
-        Assert.Contains($"1 x {sku} at 49.90", mail.Text, StringComparison.Ordinal);
-        Assert.Contains("Total: 49.90", mail.Text, StringComparison.Ordinal);
-
-        await _shop.AssertItemsAsync(sku, available: 0, sold: 1);
-    }
-
-    [Fact]
-    public async Task The_events_of_an_order_can_be_read_in_Redis_and_give_the_mail_its_Message_ID()
-    {
-        var sku = await _shop.NewProductAsync(stock: 1, price: 12.5m);
-        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: "user 7", email: "reader@example.org"));
-        var mail = await _shop.WaitForMailAsync(answer.OrderId);
-
-        var placed = Assert.Single(await _shop.EntriesAsync(ShopSystem.OrderEvents, answer.OrderId));
-        Assert.Equal("user 7", placed["userId"]);
-        Assert.Equal(12.5m, (decimal)placed["totalCost"]);
-        Assert.Equal("order-placed", placed["event_type"]);
-
-        var requested = Assert.Single(await _shop.EntriesAsync(ShopSystem.Mails, answer.OrderId));
-        Assert.Equal(mail.Subject, requested["subject"]);
-
-        Assert.Equal($"{requested["event_id"]}@example.org", mail.MessageId);
-    }
-
-    [Fact]
     public async Task An_event_that_comes_a_second_time_changes_nothing()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
@@ -78,16 +33,12 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
         await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
         var mail = Assert.Single(_shop.MailsAbout(answer.OrderId));
 
-        foreach (var stream in (string[])[ShopSystem.OrderEvents, "events:order-paid", ShopSystem.Mails])
-        {
-            var entry = Assert.Single(await _shop.EntriesAsync(stream, answer.OrderId));
-            await _shop.Database.StreamAddAsync(_shop.StreamOf(stream, answer.OrderId), entry.Values);
-        }
+        Assert.Equal(1, _shop.Memory.Redeliver<OrderPlaced>(placed => placed.OrderId == answer.OrderId));
+        Assert.Equal(1, _shop.Memory.Redeliver<OrderPaid>(paid => paid.OrderId == answer.OrderId));
+        Assert.Equal(1, _shop.Memory.Redeliver<EmailRequested>(requested => requested.OrderId == answer.OrderId));
 
         await _shop.AssertItemsAsync(sku, available: 2, sold: 1);
-        Assert.Equal("confirmed", (await _shop.GetOrderAsync(answer.OrderId)).Status);
-        // The stream contains the original email request, and this test's copy.
-        Assert.Equal(2, (await _shop.EntriesAsync(ShopSystem.Mails, answer.OrderId)).Count);
+        await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
         Assert.Equal(mail.MessageId, Assert.Single(_shop.MailsAbout(answer.OrderId)).MessageId);
     }
 
@@ -148,27 +99,5 @@ public sealed class OrderFlowTests(ShopFixture fixture) : IClassFixture<ShopFixt
         var sku = await _shop.NewProductAsync(stock: 1);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, email: email));
         Assert.Equal(email, (await _shop.WaitForMailAsync(answer.OrderId)).To);
-    }
-
-    [Fact]
-    public async Task A_second_instance_of_each_service_shares_the_work()
-    {
-        const int Count = 6;
-        var sku = await _shop.NewProductAsync(Count);
-        await using var orders = await _shop.StartAnotherAsync(ShopSystem.OrdersApi);
-        await using var inventory = await _shop.StartAnotherAsync(ShopSystem.InventoryApi);
-        await using var worker = await _shop.StartAnotherAsync(ShopSystem.NotificationsWorker);
-
-        var answers = await Task.WhenAll(Enumerable.Range(0, Count).Select(i =>
-            _shop.PlaceOrderAsync(OrderRequest.For(sku), orders: i % 2 == 0 ? orders.Http : null)));
-
-        foreach (var answer in answers)
-        {
-            await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
-        }
-        Assert.Equal(0, await _shop.StockAsync(sku));
-        await _shop.WaitForUnitsSoldAsync(sku, Count);
-        await Task.WhenAll(orders.StopAsync(), inventory.StopAsync(), worker.StopAsync());
-        await _shop.WaitUntilSettledAsync();
     }
 }

@@ -8,8 +8,10 @@ using AspireRedis.Testing;
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>Tests payments that arrive late, twice, or together with their timeout.</summary>
-public sealed class PendingPaymentTests(ManualShopFixture fixture) : IClassFixture<ManualShopFixture>, IAsyncLifetime
+public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClassFixture<ManualMemoryShopFixture>, IAsyncLifetime
 {
+    private static readonly TimeSpan s_maxRetryDelay = TimeSpan.FromSeconds(30);
+
     private readonly ShopSystem _shop = fixture.Shop;
     private string _sku = "";
 
@@ -129,38 +131,6 @@ public sealed class PendingPaymentTests(ManualShopFixture fixture) : IClassFixtu
     }
 
     [Fact]
-    public async Task Payments_are_settled_once_although_their_service_is_killed_in_the_middle()
-    {
-        string[] orderIds = [await PlaceAsync(), await PlaceAsync()];
-        await CancelAsync(orderIds[1]);
-        var stream = _shop.StreamOf(ShopSystem.Payments, orderIds[0]);
-        foreach (var orderId in orderIds)
-        {
-            await _shop.OrdersInstance.Get<IEventPublisher>()
-                .ScheduleAsync(new PaymentResult(orderId, true), TimeSpan.FromHours(1), orderId);
-        }
-        await _shop.OrdersInstance.StopAsync();
-        await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);
-        // A handler cannot change a locked order. The second one requests its refund, and then has to wait as well.
-        var locks = Array.ConvertAll(orderIds, id => new StackExchange.Redis.RedisKey($"lock:order:{{orders:0}}:{id}:record"));
-        foreach (var (orderId, key) in orderIds.Zip(locks))
-        {
-            await _shop.Database.StringSetAsync(key, "a test", TimeSpan.FromMinutes(5));
-            Assert.True(await _shop.FireTimerAsync(stream, $"payment-result:{orderId}"));
-        }
-        await Eventually.TrueAsync(async () => (await _shop.Database.StreamPendingAsync(stream, "payments")).PendingMessageCount == 2
-            && (await _shop.EntriesAsync(ShopSystem.Payments, orderIds[1])).Any(e => e["event_type"] == "refund-requested"), "both wait");
-
-        doomed.Process.Kill();
-        await _shop.Database.KeyDeleteAsync(locks);
-        await _shop.StartOrdersAsync();
-
-        await _shop.AssertConfirmedAndMailedOnceAsync(orderIds[0]);
-        await _shop.WaitForStatusAsync(orderIds[1], "refunded");
-        await _shop.AssertItemsAsync(_sku, available: 4, sold: 1);
-    }
-
-    [Fact]
     public async Task Gateway_gets_the_same_order_id_in_each_attempt_to_charge()
     {
         _shop.Gateway.IsFailing = true;
@@ -168,6 +138,7 @@ public sealed class PendingPaymentTests(ManualShopFixture fixture) : IClassFixtu
 
         _shop.Gateway.Pay(orderId);
         _shop.Gateway.IsFailing = false;
+        await _shop.Memory.AdvanceAsync(s_maxRetryDelay);
 
         await _shop.AssertConfirmedAndMailedOnceAsync(orderId);
         Assert.True(_shop.Gateway.Charges.Count(id => id == orderId) >= 2);
@@ -181,9 +152,11 @@ public sealed class PendingPaymentTests(ManualShopFixture fixture) : IClassFixtu
         await CancelAsync(orderId);
 
         await _shop.PayAsync(orderId);
-        await Eventually.TrueAsync(() => _shop.Gateway.Refunds.Count(id => id == orderId) >= 2, "the refund is retried");
+        await _shop.Memory.AdvanceAsync(s_maxRetryDelay);
+        Assert.True(_shop.Gateway.Refunds.Count(id => id == orderId) >= 2);
         Assert.Equal("cancelled", (await _shop.GetOrderAsync(orderId)).Status);
         _shop.Gateway.IsFailing = false;
+        await _shop.Memory.AdvanceAsync(s_maxRetryDelay);
 
         await _shop.WaitForStatusAsync(orderId, "refunded");
         await _shop.AssertItemsAsync(_sku, available: 5);

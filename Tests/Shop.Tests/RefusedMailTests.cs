@@ -3,13 +3,16 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
-using StackExchange.Redis;
+using Microsoft.AspNetCore.TestHost;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>Tests Notifications.Worker with a mail server that rejects every recipient.</summary>
-public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFixture>
+public sealed class RefusedMailTests
 {
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
     [Fact]
     public async Task Mail_to_an_unknown_mailbox_is_given_up_at_once()
     {
@@ -18,10 +21,12 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
 
         var orderId = await RequestAsync(worker, "gone@example.org");
 
-        await worker.WaitForOutputAsync($"The email about order {orderId} was not sent, because its recipient does not exist.");
+        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+        Assert.Contains($"The email about order {orderId} was not sent, because its recipient does not exist.",
+            worker.Output, StringComparison.Ordinal);
         Assert.Equal(1, smtp.AttemptsTo("gone@example.org"));
         Assert.DoesNotContain("gone@", worker.Output, StringComparison.Ordinal);
-        await AssertNoDeadLetterAsync(orderId);
+        Assert.Empty(_redis.DeadLetters());
     }
 
     [Theory]
@@ -36,17 +41,11 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
 
         var address = $"{Guid.NewGuid():N}@example.org";
 
-        var orderId = await RequestAsync(worker, address);
+        await RequestAsync(worker, address);
 
-        await Eventually.TrueAsync(() => smtp.AttemptsTo(address) >= 2, "the email is sent again", ShopSystem.LongBound);
-        await AssertNoDeadLetterAsync(orderId);
-    }
-
-    private async Task AssertNoDeadLetterAsync(string orderId)
-    {
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
-        Assert.DoesNotContain(
-            await connection.GetDatabase().StreamRangeAsync("email_stream:{orders:0}:dead"), e => e["orderId"] == orderId);
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+        Assert.Equal(2, smtp.AttemptsTo(address));
+        Assert.Empty(_redis.DeadLetters());
     }
 
     /// <summary>Requests an email about a new order, and returns the order ID.</summary>
@@ -65,11 +64,11 @@ public sealed class RefusedMailTests(RedisFixture redis) : IClassFixture<RedisFi
     {
         var url = ShopServices.NewUrl();
         var environment = ShopServices.OfInstance(
-            ShopServices.Environment(redis.ConnectionString, [], [], Path.GetTempPath()), ShopSystem.NotificationsWorker, url);
+            ShopServices.Environment("", [], [], Path.GetTempPath()), ShopSystem.NotificationsWorker, url);
         environment["Mail__Smtp__Host"] = "127.0.0.1";
         environment["Mail__Smtp__Port"] = smtp.Port.ToString(CultureInfo.InvariantCulture);
         environment["Mail__Smtp__Security"] = "None";
-        return ServiceInstance.StartAsync(
-            ShopSystem.NotificationsWorker, environment, ShopKeys.NewClient(new Uri(url)), asProcess: false);
+        return ServiceInstance.StartAsync(ShopSystem.NotificationsWorker, environment, ShopKeys.NewClient(new Uri(url)), asProcess: false,
+            host => host.ConfigureTestServices(services => services.UseInMemoryRedis(_redis)));
     }
 }

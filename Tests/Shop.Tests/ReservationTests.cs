@@ -2,27 +2,26 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class ReservationTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class ReservationTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
     public async Task Items_whose_order_never_comes_are_back_after_the_deadline_for_good()
     {
-        await using var hasty = await _shop.StartAnotherAsync(
-            ShopSystem.InventoryApi, new KeyValuePair<string, string?>("Reservations__UnplacedOrderTimeout", "00:00:01"));
         var sku = await _shop.NewProductAsync(stock: 3);
         var orderId = ShopSystem.NewOrderId();
 
         // The second request simulates a delayed duplicate, which arrives after the order has ended.
         for (var request = 0; request < 2; request++)
         {
-            Assert.Equal([new OrderedLine(sku, 2, 49.90m)], await ReserveAsync(orderId, sku, 2, hasty.Http));
-            await Eventually.TrueAsync(async () => await _shop.StockAsync(sku) == 3, "the items are back", ShopSystem.LongBound);
+            Assert.Equal([new OrderedLine(sku, 2, 49.90m)], await ReserveAsync(orderId, sku, 2));
+            await _shop.TimeOutReservationAsync(orderId, sku);
+            Assert.Equal(3, await _shop.StockAsync(sku));
         }
 
         await _shop.AssertItemsAsync(sku, available: 3);
@@ -37,7 +36,7 @@ public sealed class ReservationTests(ShopFixture fixture) : IClassFixture<ShopFi
         inventory.OnReserved = async orderId =>
         {
             await _shop.TimeOutReservationAsync(orderId, sku);
-            await Eventually.TrueAsync(async () => await _shop.StockAsync(sku) == 1, "the item is back");
+            Assert.Equal(1, await _shop.StockAsync(sku));
         };
 
         using var late = await _shop.PostOrderAsync(OrderRequest.For(sku, userId: sku), orders: slow.Http);
@@ -109,9 +108,9 @@ public sealed class ReservationTests(ShopFixture fixture) : IClassFixture<ShopFi
         await _shop.AssertItemsAsync(sku, available: 2, sold: 1);
     }
 
-    private async Task<IReadOnlyList<OrderedLine>> ReserveAsync(string orderId, string sku, int quantity, HttpClient? inventory = null)
+    private async Task<IReadOnlyList<OrderedLine>> ReserveAsync(string orderId, string sku, int quantity)
     {
-        using var response = await _shop.ReserveAsync(orderId, [new(sku, quantity)], inventory);
+        using var response = await _shop.ReserveAsync(orderId, [new(sku, quantity)]);
         Assert.True(response.StatusCode == HttpStatusCode.OK, await response.Content.ReadAsStringAsync());
         return (await response.Content.ReadFromJsonAsync<Reservation>())!.Lines;
     }

@@ -12,7 +12,8 @@ using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests;
 
-public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper output) : IClassFixture<ManualShopFixture>
+[Collection(nameof(ManualShop))]
+public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper output)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 

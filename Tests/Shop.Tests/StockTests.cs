@@ -6,7 +6,8 @@ using AspireRedis.Shop.Tests.Support;
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>Tests deliveries and stock counts that operators enter while customers place orders.</summary>
-public sealed class StockTests(ShopFixture fixture) : IClassFixture<ShopFixture>
+[Collection(nameof(MemoryShop))]
+public sealed class StockTests(MemoryShopFixture fixture)
 {
     private readonly ShopSystem _shop = fixture.Shop;
 

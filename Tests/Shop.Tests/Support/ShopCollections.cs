@@ -67,5 +67,18 @@ public sealed class SingleServerShopFixture() : OwnShopFixture(() => ShopSystem.
     // As with a developer certificate, the connection string contains 'ssl=true', but no certificate authority.
     new() { Replicas = 0, Sentinels = 0, Tls = TestRunTls.TrustedCertificates }));
 
-/// <summary>A shop in which the tests decide on payments and timeouts.</summary>
+/// <summary>A shop on real Redis in which the tests decide on payments and timeouts.</summary>
 public sealed class ManualShopFixture() : OwnShopFixture(() => ShopSystem.StartManualAsync());
+
+[CollectionDefinition(nameof(ManualShop))]
+public sealed class ManualShop : ICollectionFixture<ManualShopFixture>;
+
+/// <summary>A shop without Redis, for tests of the shop's rules.</summary>
+public sealed class MemoryShopFixture() : OwnShopFixture(() => ShopSystem.StartInMemoryAsync(isManual: false));
+
+/// <summary>These tests run one after another, so each of them may advance the clock.</summary>
+[CollectionDefinition(nameof(MemoryShop))]
+public sealed class MemoryShop : ICollectionFixture<MemoryShopFixture>;
+
+/// <summary>A shop without Redis in which the tests decide on payments.</summary>
+public sealed class ManualMemoryShopFixture() : OwnShopFixture(() => ShopSystem.StartInMemoryAsync(isManual: true));

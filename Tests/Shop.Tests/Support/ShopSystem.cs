@@ -10,12 +10,13 @@ using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 using MimeKit;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Support;
 
-/// <summary>Runs the whole shop: real Redis servers, and the three services in the test process.</summary>
+/// <summary>Runs the whole shop: the three services in the test process, with their data in real Redis servers or in memory.</summary>
 public sealed class ShopSystem : IAsyncDisposable
 {
     public const string InventoryApi = ShopServices.InventoryApi;
@@ -40,11 +41,12 @@ public sealed class ShopSystem : IAsyncDisposable
     private readonly Dictionary<string, string?> _environment;
     private readonly ConcurrentBag<ServiceInstance> _instances = [];
     private readonly ConcurrentDictionary<string, Mail> _parsedMails = [];
-    private readonly IAsyncDisposable _servers;
+    private readonly IAsyncDisposable? _servers;
     private ConnectionMultiplexer? _connection;
     private ManualGateway? _gateway;
+    private InMemoryRedis? _memory;
 
-    private ShopSystem(IAsyncDisposable servers, string connectionString, IEnumerable<KeyValuePair<string, string?>> settings)
+    private ShopSystem(IAsyncDisposable? servers, string connectionString, IEnumerable<KeyValuePair<string, string?>> settings)
     {
         _servers = servers;
         OrdersUrl = ShopServices.NewUrl();
@@ -61,9 +63,11 @@ public sealed class ShopSystem : IAsyncDisposable
         Inventory = Client(InventoryUrl);
     }
 
-    public LocalRedis Redis => (LocalRedis)_servers;
+    public LocalRedis Redis => (LocalRedis)_servers!;
 
-    public LocalCluster Cluster => (LocalCluster)_servers;
+    public LocalCluster Cluster => (LocalCluster)_servers!;
+
+    public InMemoryRedis Memory => _memory ?? throw new InvalidOperationException("Start the shop with 'StartInMemoryAsync'.");
 
     public ShopPartitions Partitions { get; }
 
@@ -83,9 +87,9 @@ public sealed class ShopSystem : IAsyncDisposable
 
     public ServiceInstance WorkerInstance { get; private set; } = null!;
 
-    public IDatabase Database => (_connection ?? throw new InvalidOperationException("The system has not been started.")).GetDatabase();
+    public IDatabase Database => (_connection ?? throw new InvalidOperationException("This shop has no Redis.")).GetDatabase();
 
-    internal ManualGateway Gateway => _gateway ?? throw new InvalidOperationException("Start the shop with 'StartManualAsync'.");
+    internal ManualGateway Gateway => _gateway ?? throw new InvalidOperationException("This shop has no manual payments.");
 
     /// <param name="topology">The Redis topology, or null for a primary, two replicas and three Sentinels.</param>
     /// <param name="settings">Additional environment variables for all services.</param>
@@ -98,6 +102,17 @@ public sealed class ShopSystem : IAsyncDisposable
         new("Orders__Partitions", $"{partitions}"), new("Reservations__UnplacedOrderTimeout", "01:00:00"),
         new("Consumer__BatchDelay", "00:00:00"), new("Consumer__RetryDelay", "00:00:00.1"),
     ]);
+
+    /// <summary>Starts a shop without Redis. Its clock stands still until a test advances it.</summary>
+    /// <param name="isManual">true if no payment arrives until the test triggers it.</param>
+    public static Task<ShopSystem> StartInMemoryAsync(bool isManual) => StartAsync(
+        // This time can pass during a call of Inventory.Api without exceeding the timeout of the call.
+        new ShopSystem(null, "", [new("Reservations__UnplacedOrderTimeout", "00:00:05")])
+        {
+            _memory = new(new FakeTimeProvider(DateTimeOffset.UtcNow)) { IdleTimeout = LongBound },
+            _gateway = isManual ? new() : null,
+        },
+        connectionString: null);
 
     /// <summary>Starts the shop on a Redis Cluster with three primaries, each with one replica.</summary>
     /// <param name="settings">Additional environment variables for all services.</param>
@@ -128,13 +143,16 @@ public sealed class ShopSystem : IAsyncDisposable
         return await StartAsync(new ShopSystem(redis, connectionString, settings) { _gateway = gateway }, connectionString);
     }
 
-    private static async Task<ShopSystem> StartAsync(ShopSystem shop, string connectionString)
+    private static async Task<ShopSystem> StartAsync(ShopSystem shop, string? connectionString)
     {
         try
         {
-            var options = RedisConnectionString.Parse(connectionString);
-            RedisConnectionDefaults.Apply(options);
-            shop._connection = await ConnectionMultiplexer.ConnectAsync(options);
+            if (connectionString is not null)
+            {
+                var options = RedisConnectionString.Parse(connectionString);
+                RedisConnectionDefaults.Apply(options);
+                shop._connection = await ConnectionMultiplexer.ConnectAsync(options);
+            }
             await Task.WhenAll(shop.StartInventoryAsync(), shop.StartOrdersAsync(), shop.StartWorkerAsync());
             return shop;
         }
@@ -233,11 +251,11 @@ public sealed class ShopSystem : IAsyncDisposable
     public Task DeclineAsync(string orderId) => ReportPaymentAsync(orderId, isAuthorised: false);
 
     /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
-    public Task<bool> TimeOutPaymentAsync(string orderId) => FireTimerAsync(StreamOf(Payments, orderId), $"payment-overdue:{orderId}");
+    public Task<bool> TimeOutPaymentAsync(string orderId) => TimeOutAsync(Payments, orderId, $"payment-overdue:{orderId}");
 
     /// <summary>Lets the time for placing an order pass. Returns false if the reservation has no such timer.</summary>
     public Task<bool> TimeOutReservationAsync(string orderId, string sku)
-        => FireTimerAsync(StreamOf(OverdueReservations, sku), $"reservation-overdue:{sku}/{orderId}");
+        => TimeOutAsync(OverdueReservations, sku, $"reservation-overdue:{sku}/{orderId}");
 
     /// <summary>Makes a timer due, and waits until its event is in the stream. Returns false if the timer does not exist.</summary>
     public async Task<bool> FireTimerAsync(string stream, string timer)
@@ -265,8 +283,8 @@ public sealed class ShopSystem : IAsyncDisposable
         Assert.Equal(HttpStatusCode.NoContent, response.StatusCode);
     }
 
-    public Task WaitForStatusAsync(string orderId, string status) => Eventually.HoldsAsync(
-        async () => Assert.Equal(status, (await GetOrderAsync(orderId)).Status), $"order {orderId} is {status}", LongBound);
+    public Task WaitForStatusAsync(string orderId, string status) => UntilAsync(
+        async () => Assert.Equal(status, (await GetOrderAsync(orderId)).Status), $"order {orderId} is {status}");
 
     public async Task<StockState> GetStockAsync(string sku) => (await Inventory.GetFromJsonAsync<StockState>($"/products/{sku}"))!;
 
@@ -276,8 +294,8 @@ public sealed class ShopSystem : IAsyncDisposable
     public async Task<long> UnitsSoldAsync(string sku)
         => (await Inventory.GetFromJsonAsync<SalesState>($"/products/{sku}/sales"))!.UnitsSold;
 
-    public Task WaitForUnitsSoldAsync(string sku, long units) => Eventually.HoldsAsync(
-        async () => Assert.Equal(units, await UnitsSoldAsync(sku)), $"{units} items of {sku} are counted as sold", LongBound);
+    public Task WaitForUnitsSoldAsync(string sku, long units) => UntilAsync(
+        async () => Assert.Equal(units, await UnitsSoldAsync(sku)), $"{units} items of {sku} are counted as sold");
 
     /// <summary>Waits until all events are handled, and then checks a product's items.</summary>
     public async Task AssertItemsAsync(string sku, long available, long reserved = 0, long sold = 0)
@@ -301,7 +319,8 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Waits for the email about an order, and checks that there is only one.</summary>
     public async Task<Mail> WaitForMailAsync(string orderId, TimeSpan? bound = null)
     {
-        await Eventually.TrueAsync(() => MailsAbout(orderId).Count > 0, $"an email about order {orderId} is sent", bound ?? LongBound);
+        await (_memory?.WaitUntilIdleAsync()
+            ?? Eventually.TrueAsync(() => MailsAbout(orderId).Count > 0, $"an email about order {orderId} is sent", bound ?? LongBound));
         return Assert.Single(MailsAbout(orderId));
     }
 
@@ -340,8 +359,10 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             await WaitForStatusAsync(orderId, "confirmed");
             Assert.EndsWith("is confirmed", (await WaitForMailAsync(orderId)).Subject, StringComparison.Ordinal);
-            Assert.Single(await EntriesAsync(OrderEvents, orderId));
-            Assert.Single(await EntriesAsync(Mails, orderId));
+            Assert.Equal((1, 1), _memory is null
+                ? ((await EntriesAsync(OrderEvents, orderId)).Count, (await EntriesAsync(Mails, orderId)).Count)
+                : (_memory.Published<OrderPlaced>().Count(placed => placed.OrderId == orderId),
+                    _memory.Published<EmailRequested>().Count(mail => mail.OrderId == orderId)));
         }
     }
 
@@ -367,6 +388,11 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Waits until every group has acknowledged all events that exist now. Ignores events that other tests append later.</summary>
     public async Task WaitUntilSettledAsync(TimeSpan? bound = null)
     {
+        if (_memory is not null)
+        {
+            await _memory.WaitUntilIdleAsync();
+            return;
+        }
         foreach (var stream in Streams.SelectMany(StreamsOf))
         {
             var last = (await Database.StreamRangeAsync(stream, count: 1, messageOrder: Order.Descending))
@@ -403,7 +429,7 @@ public sealed class ShopSystem : IAsyncDisposable
         }
         var refused = await RefusedCommands.OfAsync(
             (_servers as LocalRedis)?.Processes.Values ?? (_servers as LocalCluster)?.Processes.Values ?? []);
-        await _servers.DisposeAsync();
+        await (_servers?.DisposeAsync() ?? default);
         Orders.Dispose();
         Inventory.Dispose();
         _mails.Dispose();
@@ -414,6 +440,26 @@ public sealed class ShopSystem : IAsyncDisposable
     private static HttpClient Client(string url) => ShopKeys.NewClient(new Uri(url), LongBound);
 
     private Partitions PartitionsOf(string stream) => stream == OverdueReservations ? Partitions.Products : Partitions.Orders;
+
+    /// <summary>Waits until assertions hold. In memory, they must hold as soon as all work is done.</summary>
+    private async Task UntilAsync(Func<Task> assertions, string what)
+    {
+        await (_memory?.WaitUntilIdleAsync() ?? Task.CompletedTask);
+        await (_memory is null ? Eventually.HoldsAsync(assertions, what, LongBound) : assertions());
+    }
+
+    /// <summary>Fires a timer if it exists. In memory, its time really passes, so earlier timers fire too.</summary>
+    private async Task<bool> TimeOutAsync(string stream, string id, string timer)
+    {
+        if (_memory is null)
+        {
+            return await FireTimerAsync(StreamOf(stream, id), timer);
+        }
+        var timers = await OrdersInstance.Get<IConsumerGroups>().ListScheduledAsync(stream, 10_000);
+        var found = timers.FirstOrDefault(scheduled => $"{scheduled.EventType}:{scheduled.Key}" == timer);
+        await _memory.AdvanceAsync(found?.DueAt - _memory.Clock.GetUtcNow() ?? TimeSpan.Zero);
+        return found is not null;
+    }
 
     // In production, the endpoint for the payment provider's reports does the same.
     private Task ReportPaymentAsync(string orderId, bool isAuthorised)
@@ -427,8 +473,18 @@ public sealed class ShopSystem : IAsyncDisposable
         {
             environment[name] = value;
         }
-        var instance = await ServiceInstance.StartAsync(project, environment, Client(url), asProcess, _gateway is null ? null
-            : host => host.ConfigureTestServices(services => services.AddSingleton<IPaymentGateway>(_gateway)));
+        var instance = await ServiceInstance.StartAsync(project, environment, Client(url), asProcess,
+            host => host.ConfigureTestServices(services =>
+            {
+                if (_gateway is not null)
+                {
+                    services.AddSingleton<IPaymentGateway>(_gateway);
+                }
+                if (_memory is not null)
+                {
+                    services.UseInMemoryRedis(_memory);
+                }
+            }));
         _instances.Add(instance);
         return instance;
     }
