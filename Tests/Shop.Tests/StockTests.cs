@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Support;
+using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
@@ -70,7 +71,8 @@ public sealed class StockTests(MemoryShopFixture fixture)
 
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => orders.Http.SendAsync(request, client.Token));
 
-        await _shop.WaitForUnitsSoldAsync(sku, 1);
+        // The wait for work does not cover the request, which is still running.
+        await Eventually.HoldsAsync(() => _shop.WaitForUnitsSoldAsync(sku, 1), "the order is placed and paid", ShopSystem.LongBound);
         await orders.StopAsync();
     }
 }

@@ -36,7 +36,7 @@ public sealed class InMemoryRedis
     internal MemoryState State { get; }
 
     /// <summary>Waits until all due events, channel messages and jobs have been handled, including those that they cause.</summary>
-    /// <remarks>Does not wait for timers and retries that are due later, for paused groups, or for leader services.</remarks>
+    /// <remarks>Does not wait for timers and retries that are due later, paused groups, leader services, or HTTP requests.</remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="TimeoutException">Work was still running after <see cref="IdleTimeout"/>. The message names it.</exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
