@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Subscribes a handler for the lifetime of the host. Each call gets the handler from a new service scope.</summary>
 internal sealed class ChannelHandlerService<T, THandler>(
-    RedisDeployment deployment, IChannels channels, IServiceScopeFactory scopes, TimeProvider clock, ILogger<THandler> logger)
+    RegionRole region, IChannels channels, IServiceScopeFactory scopes, TimeProvider clock, ILogger<THandler> logger)
     : BackgroundService, IChannelHandler<T>
     where T : class
     where THandler : IChannelHandler<T>
@@ -21,7 +21,7 @@ internal sealed class ChannelHandlerService<T, THandler>(
     {
         await base.StartAsync(cancellationToken).ConfigureAwait(false);
         // Wait briefly, so that the handler receives the messages that follow the start.
-        await _attempted.Task.WaitAsync(deployment.IsDisconnected ? TimeSpan.Zero : s_startupWait, cancellationToken)
+        await _attempted.Task.WaitAsync(region.IsDisconnected ? TimeSpan.Zero : s_startupWait, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempted.TrySetResult();
     }

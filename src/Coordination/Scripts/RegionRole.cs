@@ -7,6 +7,9 @@ internal sealed class RegionRole(RedisDeployment? deployment)
     /// <inheritdoc cref="RedisDeployment.IsStandby"/>
     public bool IsStandby => deployment is { IsStandby: true };
 
+    /// <inheritdoc cref="RedisDeployment.IsDisconnected"/>
+    public bool IsDisconnected => deployment is { IsDisconnected: true };
+
     /// <inheritdoc cref="RedisDeployment.WaitUntilActiveAsync"/>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
         => deployment?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
