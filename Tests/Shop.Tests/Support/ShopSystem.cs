@@ -448,7 +448,7 @@ public sealed class ShopSystem : IAsyncDisposable
         await (_memory is null ? Eventually.HoldsAsync(assertions, what, LongBound) : assertions());
     }
 
-    /// <summary>Fires a timer if it exists. In memory, its time really passes, so earlier timers fire too.</summary>
+    /// <summary>Fires a timer if it exists. In-memory tests advance the clock to its due time, so earlier timers fire too.</summary>
     private async Task<bool> TimeOutAsync(string stream, string id, string timer)
     {
         if (_memory is null)

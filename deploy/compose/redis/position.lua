@@ -1,5 +1,5 @@
--- Writes a position that shows how new the data is. The primary runs this script five times a second. The position reaches the replicas
--- and all append-only files in order with the other writes.
+-- Writes a position that shows how new the data is. The primary runs this script five times a second. The position is an ordinary write,
+-- so Redis replicates it and adds it to each append-only file in sequence with the other writes.
 -- Replication offsets cannot be used for this, because a restart resets them.
 --
 -- KEYS[1]  the key that stores the position, as "TERM MILLISECONDS PRIMARY". The term increases whenever the primary changes.

@@ -10,7 +10,7 @@ internal interface IConsumer
 {
     ConsumerGroupRegistration Registration { get; }
 
-    /// <summary>Gets a sentence for each kind of work that the instance keeps trying without success.</summary>
+    /// <summary>Gets an error message for each operation that keeps failing in this consumer.</summary>
     IEnumerable<string> Problems { get; }
 
     /// <summary>Prepares the group before the host starts, so that it misses no event that the host publishes.</summary>

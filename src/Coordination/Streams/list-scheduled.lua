@@ -2,7 +2,8 @@
 -- Returns {id, due time, fields} for each timer, the earliest first. Only reads data.
 local first = 0
 if ARGV[2] then
-  -- If the timer has fired or moved, start at its former time. This can repeat other timers, but does not miss any.
+  -- If the given timer has fired or been rescheduled, start at its former due time.
+  -- The result may then include timers from an earlier page, but it skips none.
   first = tonumber(redis.call('ZSCORE', KEYS[1], ARGV[3])) == tonumber(ARGV[2]) and redis.call('ZRANK', KEYS[1], ARGV[3]) + 1
     or redis.call('ZCOUNT', KEYS[1], '-inf', '(' .. ARGV[2])
 end

@@ -64,7 +64,7 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
         }
     }
 
-    /// <summary>Moves as many waiting calls to <paramref name="calls"/> as one commit can take.</summary>
+    /// <summary>Moves waiting calls into <paramref name="calls"/>, up to the maximum number of calls per commit.</summary>
     private void Admit(Queue<TransactionCall> waiting, List<TransactionCall> calls)
     {
         lock (_lock)
@@ -81,7 +81,7 @@ internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
 
     /// <summary>Runs the calls until each has committed or failed. Never throws.</summary>
     /// <param name="calls">The calls.</param>
-    /// <param name="waiting">The line behind the calls. It joins them when they first get their locks.</param>
+    /// <param name="waiting">The queue of later calls. The first time this commit acquires locks, it adds as many of them as fit.</param>
     private async Task CommitAsync(List<TransactionCall> calls, Queue<TransactionCall>? waiting = null)
     {
         HashSet<string> locks = [.. calls[0].Locks];
