@@ -24,6 +24,9 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
     // Spreads the keys over the shards of a cluster.
     private static readonly Partitions s_partitions = new("idempotency", 16);
 
+    // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default after 10 s.
+    private static readonly TimeSpan s_lockTtl = TimeSpan.FromSeconds(8);
+
     public string CurrentId { get; private set; } = Guid.CreateVersion7().ToString("N");
 
     public bool IsResumed { get; private set; }
@@ -95,7 +98,7 @@ internal sealed class IdempotentRequests(IRedisStore store, ILeaseProvider lease
         var own = new IdempotencyClaim(CurrentId, await FingerprintAsync(context.Request).ConfigureAwait(false));
 
         var lease = await leases.TryAcquireAsync(s_partitions.LockName("idempotency-lock", id),
-            new LeaseOptions { WaitTimeout = options.WaitTimeout, Ttl = TimeSpan.FromSeconds(3), OnlyFencedWrites = true },
+            new LeaseOptions { WaitTimeout = options.WaitTimeout, Ttl = s_lockTtl, OnlyFencedWrites = true },
             context.RequestAborted).ConfigureAwait(false);
         if (lease is null)
         {
