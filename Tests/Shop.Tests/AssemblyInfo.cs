@@ -1,2 +1,2 @@
-// Tests spend most of their time waiting for services and servers, so more tests run in parallel than there are processors.
-[assembly: CollectionBehavior(MaxParallelThreads = 8)]
+// Many tests wait for services and servers, so more tests run in parallel than there are processors. The tests in memory do not wait.
+[assembly: CollectionBehavior(MaxParallelThreads = 5)]

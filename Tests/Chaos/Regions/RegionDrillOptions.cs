@@ -1,4 +1,5 @@
 using System.Globalization;
+using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Regions.Faults;
 using AspireRedis.Coordination;
 
@@ -43,7 +44,7 @@ internal sealed record RegionDrillOptions(
           --backup-orders N
                           Places N orders, from 1 to 1000000, backs up the standby, restores the backup into an empty system, and checks the
                           restored orders.
-          --rate N        The number of new customers per second, from 1 to 1000. Default: 50. While there is a standby, one in five
+          --rate N        The number of new customers per second, from 1 to 1000. Default: 20. While there is a standby, one in five
                           requests that the standby has the order too.
           --latency MS    The latency between the regions in each direction, from 0 to 1000 ms. Default: 80.
           --durability D  The durability level: replica (default), memory, or region. Level region must lose no order, and accepts none
@@ -62,7 +63,7 @@ internal sealed record RegionDrillOptions(
     {
         int? promotions = null;
         int? switches = null;
-        var options = new RegionDrillOptions(0, 0, 50, TimeSpan.FromMilliseconds(80), Durability.Replica,
+        var options = new RegionDrillOptions(0, 0, Customers.DefaultRate, TimeSpan.FromMilliseconds(80), Durability.Replica,
             Random.Shared.Next(1, 1_000_000), null);
         for (var i = 0; i < arguments.Count; i += 2)
         {

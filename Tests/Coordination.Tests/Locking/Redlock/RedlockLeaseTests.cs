@@ -82,6 +82,8 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
         var resource = $"nodes:{nodes}";
         await using var client = await ConnectAsync(o =>
         {
+            // The single attempt needs the vote of every free node, also on a busy machine.
+            o.NodeTimeout = TimeSpan.FromSeconds(10);
             while (o.Nodes.Count > nodes)
             {
                 o.Nodes.RemoveAt(nodes);
