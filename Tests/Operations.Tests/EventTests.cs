@@ -120,6 +120,28 @@ public sealed class EventTests
     }
 
     [Fact]
+    public async Task Hidden_value_that_resembles_the_mask_is_neither_found_nor_replaced_twice()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new MailRequested("1", "Hello", "Quiddenix", new("Ada", "hid")));
+
+        Assert.Equal("The mail server has rejected 'Hello' [hidden]", Assert.Single(await host.EventsAsync("dead")).Text("error"));
+        Assert.Empty(await host.EventsAsync("dead", "idden"));
+    }
+
+    [Fact]
+    public async Task Error_is_hidden_if_it_may_quote_a_part_of_broken_JSON()
+    {
+        await using var host = await StartAsync();
+        // The error quotes the subject.
+        await host.KillAsync(new MailRequested("""{"a":tru,"password":"swordfish"}""", "swordfish"));
+
+        var letter = Assert.Single(await host.EventsAsync("dead"));
+
+        Assert.DoesNotContain("swordfish", letter.Text("error") + letter.Text("stackTrace"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task All_matching_dead_letters_are_requeued_or_deleted_in_batches()
     {
         await using var host = await StartAsync();

@@ -10,6 +10,9 @@ internal sealed class FieldMask(ISet<string> names)
 {
     public const string Hidden = "[hidden]";
 
+    // Stands for a secret while an error is scrubbed. The text of Hidden would not do, because the next secret could match a part of it.
+    private const string Mark = "\uFFFF";
+
     // Replacing shorter values would garble error messages.
     private const int MinSecretLength = 3;
 
@@ -23,13 +26,16 @@ internal sealed class FieldMask(ISet<string> names)
 
     public StoredEvent Apply(StoredEvent stored)
     {
-        List<string> secrets = [];
+        var secrets = new Secrets();
         var fields = stored.Fields.ToDictionary(field => field.Key, field => Apply(field.Key, field.Value, secrets));
         return stored with { Fields = fields, Error = Scrub(stored.Error), StackTrace = Scrub(stored.StackTrace) };
 
         // Exceptions often quote the value that has caused them.
-        string? Scrub(string? text) => secrets.Where(secret => secret.Length >= MinSecretLength).OrderByDescending(secret => secret.Length)
-            .Aggregate(text, (rest, secret) => rest?.Replace(secret, Hidden, StringComparison.OrdinalIgnoreCase));
+        string? Scrub(string? text) => text is not null && secrets.AreInBrokenJson
+            ? "This text is hidden, because it may quote a hidden field. That field is not valid JSON."
+            : secrets.Where(secret => secret.Length >= MinSecretLength).OrderByDescending(secret => secret.Length)
+                .Aggregate(text, (rest, secret) => rest?.Replace(secret, Mark, StringComparison.OrdinalIgnoreCase))
+                ?.Replace(Mark, Hidden, StringComparison.Ordinal);
     }
 
     /// <summary>Returns whether an operator may replace or remove a field with this value.</summary>
@@ -42,7 +48,8 @@ internal sealed class FieldMask(ISet<string> names)
         return Has(stored.Id) || Has(stored.EntryId) || Has(stored.Error) || Has(stored.TraceId) || stored.Fields.Any(field
             => Has(field.Value) || (field.Value == value && field.Key.Equals(name, StringComparison.OrdinalIgnoreCase)));
 
-        bool Has(string? text) => text?.Contains(search, StringComparison.OrdinalIgnoreCase) == true;
+        bool Has(string? text)
+            => text?.Split(Hidden).Any(part => part.Contains(search, StringComparison.OrdinalIgnoreCase)) == true;
     }
 
     private static IEnumerable<string> TextsOf(JsonNode? node) => node switch
@@ -52,7 +59,7 @@ internal sealed class FieldMask(ISet<string> names)
         _ => [node?.ToString() ?? ""],
     };
 
-    private string Apply(string name, string value, List<string> secrets)
+    private string Apply(string name, string value, Secrets secrets)
     {
         var (isHidden, known) = (names.Contains(name), secrets.Count);
         try
@@ -68,6 +75,7 @@ internal sealed class FieldMask(ISet<string> names)
         {
             // Broken JSON is a common reason for a dead letter, and can still contain a hidden property.
             isHidden |= names.Any(hidden => value.Contains(hidden, StringComparison.OrdinalIgnoreCase));
+            secrets.AreInBrokenJson |= isHidden;
         }
         secrets.AddRange(isHidden ? [value] : []);
         return isHidden ? Hidden : value;
@@ -91,5 +99,12 @@ internal sealed class FieldMask(ISet<string> names)
         {
             Hide(item, secrets);
         }
+    }
+
+    /// <summary>The hidden values of one event.</summary>
+    private sealed class Secrets : List<string>
+    {
+        /// <summary>Gets or sets a value indicating whether some values are unknown, because their JSON cannot be parsed.</summary>
+        public bool AreInBrokenJson { get; set; }
     }
 }

@@ -83,8 +83,9 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
             var (names, length, dead) = await new EventBrowser(Deployment, Events).DescribeAsync(name, cancellationToken)
                 .ConfigureAwait(false);
             var scheduled = await consumers.CountScheduledAsync(name, cancellationToken).ConfigureAwait(false);
-            var groups = await Task.WhenAll(names.Select(group => consumers.DescribeAsync(name, group, cancellationToken)))
-                .ConfigureAwait(false);
+            // Another program may have created a group with a name that this library does not accept.
+            var groups = await Task.WhenAll(names.Where(group => !string.IsNullOrWhiteSpace(group))
+                .Select(group => consumers.DescribeAsync(name, group, cancellationToken))).ConfigureAwait(false);
             return new { name, length, dead, scheduled, Groups = groups.OfType<ConsumerGroupStatus>() };
         }
         catch (Exception e) when (PageGate.IsOfRedis(e))
