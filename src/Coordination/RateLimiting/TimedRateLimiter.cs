@@ -126,7 +126,8 @@ internal sealed class TimedRateLimiter(
             {
                 var block = new PermitBlock(decision.ExtraPermits, decision);
                 _block = block;
-                _ = ReturnUnusedAsync(block);
+                // Outside the caller's trace, which would otherwise last until the permits are returned.
+                _ = Background.Start(() => ReturnUnusedAsync(block));
             }
             return decision;
         }
