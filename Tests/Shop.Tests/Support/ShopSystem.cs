@@ -106,7 +106,7 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Starts a shop without Redis. Its clock stands still until a test advances it.</summary>
     /// <param name="isManual">true if no payment arrives until the test triggers it.</param>
     public static Task<ShopSystem> StartInMemoryAsync(bool isManual) => StartAsync(
-        // This time can pass during a call of Inventory.Api without exceeding the timeout of the call.
+        // Shorter than the HTTP timeout, so that a test can let a reservation expire during a call to Inventory.Api.
         new ShopSystem(null, "", [new("Reservations__UnplacedOrderTimeout", "00:00:05")])
         {
             _memory = new(new FakeTimeProvider(DateTimeOffset.UtcNow)) { IdleTimeout = LongBound },

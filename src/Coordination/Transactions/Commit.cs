@@ -33,7 +33,8 @@ internal sealed class Commit(IStorage storage, Durability? durability)
     /// <summary>Gets or sets a value indicating whether an event handler has made one of the transactions.</summary>
     public bool IsOfHandler { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether one of the functions has run for the first time. Tests can refuse this.</summary>
+    /// <summary>Gets or sets a value indicating whether this commit contains the first attempt of a transaction.</summary>
+    /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>
     public bool HasFirstRun { get; set; }
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;

@@ -72,7 +72,7 @@ export function events(root, parameters, leaving) {
     let changed = 0;
     await run(`${outcome} 0 so far`, async signal => {
       for (const source of streams) {
-        // A request is never aborted, so that the count is exact.
+        // Cancelling waits for the current request. Otherwise, the dead letters that it changes would not be counted.
         for (let cursor; cursor !== null && !signal.aborted; draw()) {
           const batch = await post(`dead-letters/${action}`, { stream: source.stream, group, search, cursor });
           [changed, cursor] = [changed + batch.count, batch.next];
