@@ -100,6 +100,20 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
+    public async Task Handler_that_returns_because_it_was_cancelled_has_not_handled_its_event()
+    {
+        OnEvent = (_, _, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token));
+        await StartHandlerAsync(group => (group.HandlerTimeout, group.MaxDeliveries) = (TimeSpan.FromMinutes(1), 1));
+        await Events.PublishAsync(new Credited("ann"));
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the handler runs");
+
+        Clock.Advance(TimeSpan.FromMinutes(1));
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Contains("HandlerTimeout", Assert.Single(Redis.DeadLetters()).Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Duplicates_reach_the_handler_but_not_its_transaction()
     {
         OnEvent = (_, _, _) => CreditAsync();

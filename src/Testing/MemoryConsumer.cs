@@ -116,6 +116,8 @@ internal sealed class MemoryConsumer(
             };
             await (open.GivenUp is { Reason: var reason } ? route.GiveUpAsync?.Invoke(delivery, reason, either.Token) ?? Task.CompletedTask
                 : route.HandleAsync(delivery, either.Token)).ConfigureAwait(false);
+            // A handler may return normally when it is cancelled, and leave its work unfinished.
+            either.Token.ThrowIfCancellationRequested();
             return null;
         }
         catch (Exception e)
