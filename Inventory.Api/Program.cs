@@ -1,5 +1,5 @@
-using AspireRedis.Client.RateLimiting;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
 using AspireRedis.Inventory.Reservations;
 using AspireRedis.Inventory.Sales;

@@ -1,6 +1,5 @@
-using AspireRedis.Client;
-using AspireRedis.Client.RateLimiting;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Orders;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Orders.Placing;

@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
 using AspireRedis.Regions;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Polly;

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Switchover;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Benchmarks.Clusters;

@@ -2,8 +2,8 @@ using System.Diagnostics;
 using System.Net.Http.Json;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Benchmarks.Glue;

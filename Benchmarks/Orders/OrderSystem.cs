@@ -2,9 +2,9 @@ using System.Globalization;
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
-using AspireRedis.Regions;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
+using AspireRedis.Regions;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

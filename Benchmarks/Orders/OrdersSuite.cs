@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using AspireRedis.Benchmarks.Availability;
 using AspireRedis.Contracts;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Orders;

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using Npgsql;
 
 namespace AspireRedis.Benchmarks.Orders;

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.RateLimiting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.RateLimits;

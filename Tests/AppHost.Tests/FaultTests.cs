@@ -1,6 +1,6 @@
 using System.Net;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Xunit;
 

@@ -1,8 +1,8 @@
 using System.Diagnostics;
+using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Xunit;
 

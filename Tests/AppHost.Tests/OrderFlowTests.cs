@@ -2,8 +2,8 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit;
 

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net.Http.Json;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
 using Xunit;

@@ -1,8 +1,8 @@
 using System.Globalization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Harness;
 using AspireRedis.Hosting;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Xunit;
 using PortAllocator = AspireRedis.Topology.PortAllocator;

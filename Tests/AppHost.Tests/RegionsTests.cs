@@ -3,7 +3,7 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests;

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests;

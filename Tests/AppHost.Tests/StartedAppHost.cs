@@ -8,7 +8,7 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Dotnet;
 using Aspire.Hosting.Testing;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Xunit;
 

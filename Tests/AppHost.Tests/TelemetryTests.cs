@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests;

@@ -1,7 +1,7 @@
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting;
 using Xunit;
 

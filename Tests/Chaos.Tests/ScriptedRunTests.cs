@@ -3,7 +3,7 @@ using AspireRedis.Chaos.Faults;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests;

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
-using AspireRedis.Testing;
-using AspireRedis.Testing.Network;
+using AspireRedis.Harness;
+using AspireRedis.Harness.Network;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Tests;

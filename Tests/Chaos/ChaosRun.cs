@@ -3,8 +3,8 @@ using AspireRedis.Chaos.Faults;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Chaos;
 

@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 
 namespace AspireRedis.Chaos;

@@ -2,8 +2,8 @@ using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Coordination.Tests.Topologies;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

@@ -1,5 +1,4 @@
-using AspireRedis.Coordination.Locking.Redlock;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

@@ -1,6 +1,6 @@
 using System.Reflection;
+using AspireRedis.AspNetCore;
 using AspireRedis.Chaos;
-using AspireRedis.Client;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Fuzzing.Targets;

@@ -1,4 +1,4 @@
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Finds the build output of this repository's projects.</summary>
 public static class BuiltProject

@@ -2,7 +2,7 @@ using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Xunit;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>A Redis Cluster with three primaries, each with one replica.</summary>
 public class ClusterFixture : IRedisFixture, IAsyncLifetime

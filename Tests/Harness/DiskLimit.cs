@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>
 /// Simulates a full disk for one process by lowering its file size limit (RLIMIT_FSIZE). The Redis server can no longer write to its

@@ -3,7 +3,7 @@ using System.Net.ServerSentEvents;
 using System.Text.Json;
 using Xunit;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>A Server-Sent Events client that records all received events.</summary>
 public sealed class EventStream : IAsyncDisposable

@@ -1,7 +1,7 @@
 using AspireRedis.LocalServers;
 using Xunit;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Waits for a condition and fails the test if the condition does not hold in time.</summary>
 public static class Eventually

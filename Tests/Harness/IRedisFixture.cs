@@ -1,6 +1,6 @@
 using AspireRedis.LocalServers;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Redis servers for tests that run on every topology: a single server, Sentinel and Redis Cluster.</summary>
 public interface IRedisFixture

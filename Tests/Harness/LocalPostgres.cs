@@ -1,6 +1,6 @@
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>A PostgreSQL server with an empty data directory.</summary>
 public sealed class LocalPostgres : IAsyncDisposable

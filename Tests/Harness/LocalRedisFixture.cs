@@ -2,7 +2,7 @@ using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Xunit;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Redis servers shared by all tests of one class. Each test class gets its own servers.</summary>
 public abstract class LocalRedisFixture(RedisTopologyOptions options) : IRedisFixture, IAsyncLifetime

@@ -1,7 +1,7 @@
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Redis servers for a single test that kills, suspends or empties them.</summary>
 public sealed class OwnServers : IAsyncDisposable

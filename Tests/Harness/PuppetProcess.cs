@@ -1,4 +1,4 @@
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>
 /// Starts <c>Tests/Puppet</c>, a helper program that tests kill and suspend. Test projects that use this class must also reference the

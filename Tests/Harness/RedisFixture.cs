@@ -1,6 +1,6 @@
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>A single Redis server.</summary>
 public class RedisFixture() : LocalRedisFixture(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 });

@@ -2,7 +2,7 @@ using AspireRedis.Contracts;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Uses <c>ACL LOG</c> to find commands that Redis rejected because a shop service lacked the permission.</summary>
 public static class RefusedCommands

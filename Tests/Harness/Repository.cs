@@ -1,4 +1,4 @@
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Finds the repository folder that this test assembly was built in.</summary>
 public static class Repository

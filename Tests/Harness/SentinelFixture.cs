@@ -1,6 +1,6 @@
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>One primary, two replicas and three Sentinels.</summary>
 public class SentinelFixture() : LocalRedisFixture(new RedisTopologyOptions());

@@ -1,6 +1,6 @@
 using AspireRedis.LocalServers;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Runs a service under test as a child process, so that tests can kill it. The service never outlives the test run.</summary>
 public sealed class ServiceProcess : IAsyncDisposable

@@ -1,7 +1,7 @@
 using System.Net.Http.Headers;
 using System.Security.Cryptography;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>The API keys of this test run, and HTTP clients that send them.</summary>
 public static class ShopKeys

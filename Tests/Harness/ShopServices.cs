@@ -3,7 +3,7 @@ using System.Security.Cryptography;
 using AspireRedis.Contracts;
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>
 /// Defines the shop's services and their settings for tests that start them as plain processes. The AppHost defines the same for Aspire.

@@ -2,7 +2,7 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using StackExchange.Redis;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>The Redis keys of the shop's streams, for tools that read them without the services.</summary>
 public sealed class ShopStreams(ShopPartitions partitions)

@@ -1,4 +1,4 @@
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>Creates a new directory and deletes it with its contents on disposal.</summary>
 public sealed class TemporaryDirectory : IDisposable

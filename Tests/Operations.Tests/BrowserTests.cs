@@ -1,6 +1,6 @@
 using AspireRedis.AppHost.Tests;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Playwright;
 using Xunit;
 using static AspireRedis.Operations.Tests.PageHost;

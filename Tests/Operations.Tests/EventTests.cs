@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.Json;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 using static AspireRedis.Operations.Tests.PageHost;
 
@@ -197,7 +197,7 @@ public sealed class EventTests
             ("events?stream=other&state=dead", null, 404), ("events?stream=mails&state=7", null, 400), ("jobs", null, 400),
             ("events?stream=mails&state=dead&cursor=0/x", null, 400), ("events?stream=mails&state=scheduled&cursor=0/x/y", null, 400),
             ("locks?cursor=-1/0", null, 400), ("jobs?name=other", null, 404), ("jobs?name=reports/leap-day&cursor=x", null, 400),
-            ("../assets/..%2FClient.csproj", null, 404),
+            ("../assets/..%2FAspNetCore.csproj", null, 404),
             ("dead-letters/delete-all", """{"stream":"mails","serach":"x"}""", 400),
             ("dead-letters/delete-all", """{"stream":"mails","id":"1-1@0"}""", 400),
             ("dead-letters/delete-all", """{"stream":"mails","cursor":"x"}""", 400),

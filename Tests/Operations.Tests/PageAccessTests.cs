@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Http.Json;
-using AspireRedis.Client;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Xunit;
 using static AspireRedis.Operations.Tests.PageHost;

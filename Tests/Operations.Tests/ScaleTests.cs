@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using AspireRedis.AppHost.Tests;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Playwright;
 using StackExchange.Redis;
 using Xunit;

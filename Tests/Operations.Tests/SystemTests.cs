@@ -1,6 +1,6 @@
 using System.Net;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 using Xunit;

@@ -1,6 +1,6 @@
 using System.Net;
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Packages.Tests;
@@ -15,7 +15,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
     {
         await DotNet.RunAsync(packages.Projects, "new", "web", "-n", "Api", "--no-restore");
         var project = Path.Combine(packages.Projects, "Api");
-        await DotNet.RunAsync(project, "add", "package", "AspireRedis.Client", "--version", packages.Version, "--no-restore");
+        await DotNet.RunAsync(project, "add", "package", "AspireRedis.AspNetCore", "--version", packages.Version, "--no-restore");
         await File.WriteAllTextAsync(
             Path.Combine(project, "Program.cs"), Block(await File.ReadAllTextAsync(Path.Combine(Repository.Root, "README.md")), "csharp"));
 

@@ -1,6 +1,6 @@
 using System.IO.Compression;
 using System.Xml.Linq;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests;
 
@@ -9,7 +9,7 @@ namespace AspireRedis.Packages.Tests;
 [Trait("Category", "Long")]
 public sealed class PackageTests(PackedPackages packages)
 {
-    private static readonly string[] s_packages = ["AspireRedis.Client", "AspireRedis.Coordination", "AspireRedis.DistributedLock",
+    private static readonly string[] s_packages = ["AspireRedis.AspNetCore", "AspireRedis.Coordination", "AspireRedis.DistributedLock",
         "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
 
     [Fact]
@@ -19,7 +19,7 @@ public sealed class PackageTests(PackedPackages packages)
             Directory.EnumerateFiles(packages.Feed).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal));
 
     [Theory]
-    [InlineData("AspireRedis.Client", "src/Client")]
+    [InlineData("AspireRedis.AspNetCore", "src/AspNetCore")]
     [InlineData("AspireRedis.Coordination", "src/Coordination")]
     [InlineData("AspireRedis.DistributedLock", "src/DistributedLock")]
     [InlineData("AspireRedis.Hosting", "src/Hosting")]

@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests;
 

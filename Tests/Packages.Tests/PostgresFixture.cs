@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Npgsql;
 
 namespace AspireRedis.Packages.Tests;

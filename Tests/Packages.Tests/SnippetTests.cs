@@ -1,6 +1,6 @@
 using System.Text;
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests;
 
@@ -47,7 +47,7 @@ public sealed partial class SnippetTests
     [Theory]
     [InlineData("README.md")]
     [InlineData("src/Coordination/README.md")]
-    [InlineData("src/Client/README.md")]
+    [InlineData("src/AspNetCore/README.md")]
     [InlineData("src/DistributedLock/README.md")]
     [InlineData("src/Hosting/README.md")]
     [InlineData("src/Testing/README.md")]

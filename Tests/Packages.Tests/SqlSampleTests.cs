@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Aspire.Hosting.Testing;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Http.Json;
 using Aspire.Hosting.Testing;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests;
 

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Regions.Tests;
 

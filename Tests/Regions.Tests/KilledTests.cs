@@ -1,7 +1,7 @@
 using System.Text.Json;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Regions.Tests;

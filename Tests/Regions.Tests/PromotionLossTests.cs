@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Regions.Tests;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Regions.Tests;
 

@@ -1,9 +1,9 @@
 using System.Text.Json;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
-using AspireRedis.Topology;
 using AspireRedis.Tool;
+using AspireRedis.Topology;
 
 namespace AspireRedis.Regions.Tests;
 

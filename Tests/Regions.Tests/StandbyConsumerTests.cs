@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Testing;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Regions.Tests;
 

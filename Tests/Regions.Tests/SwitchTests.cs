@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Harness;
 using AspireRedis.Regions.Tests.Support;
-using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions.Tests;

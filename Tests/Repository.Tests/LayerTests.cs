@@ -14,14 +14,15 @@ public sealed partial class LayerTests
     {
         ["src/Coordination"] =
         [
-            "Diagnostics < Failover < Scripts < Durability < Locking < Partitioning < Deduplication < Streams",
+            "Diagnostics < Connection < Durability < Locking < Partitioning < Deduplication < Streams",
             "Streams < PubSub < Transactions < Jobs",
             "Locking < Commands",
             "Locking < RateLimiting < Streams",
             "Durability < Monitoring",
-            "Failover < Switchover",
+            "Connection < Switchover",
         ],
-        ["src/Client"] = ["RateLimiting", "Idempotency", "Operations"],
+        ["src/Coordination/Connection"] = ["Errors < Nodes < Failover < Sentinel", "Failover < Cluster"],
+        ["src/AspNetCore"] = ["Health", "RateLimiting", "Idempotency", "Operations"],
         ["src/Hosting"] = ["Resources < Containers", "Resources < Processes", "Resources < Health < Commands"],
     };
 
@@ -34,7 +35,8 @@ public sealed partial class LayerTests
     public void Folders_use_only_lower_layers()
     {
         Assert.NotEmpty(s_packages);
-        SourceTreeTests.AssertNone(s_packages.SelectMany(package =>
+        var connection = Package.Read("src/Coordination/Connection", "AspireRedis.Coordination.Connection");
+        SourceTreeTests.AssertNone(s_packages.Append(connection).SelectMany(package =>
         {
             var lower = LowerFolders(s_layers.GetValueOrDefault(package.Folder, []));
             lower[""] = [.. lower.Keys];
@@ -64,6 +66,13 @@ public sealed partial class LayerTests
                 || !$"{file.Namespace}.".StartsWith($"{package.Namespace}.", StringComparison.Ordinal))
             .Select(file => $"{file.Path} has the namespace {file.Namespace}")));
 
+    [Theory]
+    [InlineData("src/Coordination")]
+    [InlineData("src/AspNetCore")]
+    public void One_using_directive_reaches_every_public_type(string package)
+        => SourceTreeTests.AssertNone(SourceTree.Lines($"{package}/PublicAPI.Unshipped.txt")
+            .Where(line => Regex.IsMatch(line, @"^AspireRedis\.[\w.]+$") && line.Count(c => c == '.') != 2));
+
     private static Dictionary<string, HashSet<string>> LowerFolders(string[] layers)
     {
         var lower = new Dictionary<string, HashSet<string>>();
@@ -85,15 +94,15 @@ public sealed partial class LayerTests
         public static Package? Read(string project)
         {
             var text = string.Join('\n', SourceTree.Lines(project));
-            if (!text.Contains("<IsPackable>true", StringComparison.Ordinal))
-            {
-                return null;
-            }
-            var (folder, name) = (project[..project.LastIndexOf('/')], RootNamespace().Match(text).Groups["name"].Value);
-            return new Package(folder, name, [.. SourceTree.Files(".cs")
+            return text.Contains("<IsPackable>true", StringComparison.Ordinal)
+                ? Read(project[..project.LastIndexOf('/')], RootNamespace().Match(text).Groups["name"].Value)
+                : null;
+        }
+
+        public static Package Read(string folder, string name)
+            => new(folder, name, [.. SourceTree.Files(".cs")
                 .Where(path => path.StartsWith($"{folder}/", StringComparison.Ordinal))
                 .Select(path => SourceFile.Read(path, folder, name))]);
-        }
     }
 
     /// <param name="Path">The path, relative to the repository root.</param>

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Net;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

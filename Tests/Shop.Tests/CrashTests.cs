@@ -1,6 +1,6 @@
 using System.Net;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.Harness;
 using AspireRedis.ServiceDefaults;
-using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;

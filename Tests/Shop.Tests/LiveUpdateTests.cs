@@ -1,9 +1,9 @@
 using System.Net;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 

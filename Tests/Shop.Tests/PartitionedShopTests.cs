@@ -3,9 +3,9 @@ using System.Net.Http.Json;
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests;

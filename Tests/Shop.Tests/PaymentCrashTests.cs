@@ -1,7 +1,7 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 

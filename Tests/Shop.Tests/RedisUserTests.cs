@@ -1,5 +1,5 @@
 using AspireRedis.Contracts;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
 using Microsoft.AspNetCore.TestHost;

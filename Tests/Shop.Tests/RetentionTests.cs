@@ -4,9 +4,9 @@ using System.Text;
 using System.Text.RegularExpressions;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using Microsoft.Extensions.Options;
 using Xunit.Abstractions;
 

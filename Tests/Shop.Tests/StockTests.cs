@@ -1,8 +1,8 @@
 using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests;
 

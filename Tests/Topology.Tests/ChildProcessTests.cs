@@ -1,6 +1,6 @@
 using System.Globalization;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

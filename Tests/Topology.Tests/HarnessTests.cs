@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using Xunit;
 using Xunit.Sdk;
 

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

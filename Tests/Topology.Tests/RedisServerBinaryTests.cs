@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.Hosting.Processes;
-using AspireRedis.Testing;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

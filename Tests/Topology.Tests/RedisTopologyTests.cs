@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

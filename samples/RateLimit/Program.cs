@@ -2,7 +2,6 @@
 // Run: dotnet run --project samples/RateLimit [connection string]
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
 
 var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";

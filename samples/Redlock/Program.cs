@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.DependencyInjection;
 
 // A lease on several independent servers. It is held when a majority of the servers has granted it, so a minority may be down.

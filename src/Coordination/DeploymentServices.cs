@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Monitoring;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination;

@@ -1,6 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using AspireRedis.Coordination.Monitoring;
-using AspireRedis.Coordination.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
@@ -20,7 +18,7 @@ public static class RedisCoordinationServiceCollectionExtensions
     /// <remarks>
     /// <para>
     /// Application code injects <see cref="IRedisStore"/>, <see cref="IEventPublisher"/>, <see cref="IChannels"/> and
-    /// <see cref="ILeaseProvider"/>. In a web host, call <c>AddRedisCoordination</c> of the package AspireRedis.Client instead. It also
+    /// <see cref="ILeaseProvider"/>. In a web host, call <c>AddRedisCoordination</c> of the package AspireRedis.AspNetCore instead. It also
     /// adds health checks, telemetry and settings from the configuration.
     /// </para>
     /// <para>

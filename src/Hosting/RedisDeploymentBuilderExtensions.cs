@@ -147,7 +147,7 @@ public static class RedisDeploymentBuilderExtensions
     /// </summary>
     /// <remarks>
     /// The connection string contains the path of the certificate authority's file (<c>ssl=true,sslCaFile=PATH</c>), which
-    /// AspireRedis.Client supports. Other clients can read the path from the environment variable <c>NAME_CAFILE</c>.
+    /// AspireRedis.AspNetCore supports. Other clients can read the path from the environment variable <c>NAME_CAFILE</c>.
     /// </remarks>
     /// <param name="builder">The resource builder for the deployment.</param>
     /// <returns>The same builder.</returns>

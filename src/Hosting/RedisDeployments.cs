@@ -45,7 +45,7 @@ internal static class RedisDeployments
             ?? AddNode(deployment, n.Name, n.Role))];
         foreach (var node in resource.Nodes)
         {
-            // AspireRedis.Client and Aspire's own Redis resource use the same schemes.
+            // AspireRedis.AspNetCore and Aspire's own Redis resource use the same schemes.
             node.Endpoint().UriScheme = resource.TlsEnabled ? "rediss" : "redis";
             node.Endpoint().TlsEnabled = resource.TlsEnabled;
         }

@@ -1,8 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;

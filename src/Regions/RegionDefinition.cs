@@ -1,6 +1,6 @@
 using System.Net;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
@@ -123,7 +123,7 @@ public sealed class RegionDefinition
         }
         try
         {
-            _map = Coordination.Failover.EndpointMap.Parse(EndpointMap);
+            _map = Coordination.Connection.EndpointMap.Parse(EndpointMap);
         }
         catch (FormatException e)
         {

@@ -1,8 +1,6 @@
 using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

@@ -1,5 +1,5 @@
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Locking.Redlock;
 
 namespace AspireRedis.Regions;
 

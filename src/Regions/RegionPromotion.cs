@@ -1,5 +1,6 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

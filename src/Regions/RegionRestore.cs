@@ -2,8 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Tls;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

@@ -1,5 +1,6 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Regions;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions;

@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions;

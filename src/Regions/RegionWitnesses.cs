@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

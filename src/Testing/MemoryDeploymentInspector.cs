@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Testing;

@@ -1,5 +1,5 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
+using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing;

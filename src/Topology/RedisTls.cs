@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Failover.Tls;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Topology;
 

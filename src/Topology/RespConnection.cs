@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Security.Authentication;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Topology;

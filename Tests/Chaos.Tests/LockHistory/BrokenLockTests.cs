@@ -1,8 +1,8 @@
 using AspireRedis.Chaos.LockHistory.Checking;
 using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.LockHistory.Running;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Contending.Locks;
-using AspireRedis.Testing;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests.LockHistory;

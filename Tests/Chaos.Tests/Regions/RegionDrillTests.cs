@@ -2,8 +2,8 @@ using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Regions;
 using AspireRedis.Chaos.Regions.Faults;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Chaos.Tests.Regions;
 

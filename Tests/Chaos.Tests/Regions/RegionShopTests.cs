@@ -5,7 +5,7 @@ using System.Text.Json;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Regions;
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Tool;
 
 namespace AspireRedis.Chaos.Tests.Regions;

@@ -1,8 +1,8 @@
 using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.TransactionHistory;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Banking;
 using AspireRedis.Puppet.Contending;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Tests.TransactionHistory;

@@ -1,7 +1,7 @@
 using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.TransactionHistory;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Banking;
-using AspireRedis.Testing;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Chaos.Tests.TransactionHistory;

@@ -1,6 +1,6 @@
 using System.Text.Json;
 using AspireRedis.Contracts;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using MimeKit;
 using StackExchange.Redis;

@@ -1,6 +1,6 @@
 using AspireRedis.Chaos.Shop;
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,5 +1,5 @@
 using AspireRedis.Chaos.Shop;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Faults;

@@ -1,5 +1,5 @@
 using AspireRedis.Chaos.Shop;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using AspireRedis.Chaos.Checking;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.Load;
 

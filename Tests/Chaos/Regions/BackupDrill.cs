@@ -4,9 +4,9 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Load;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Tool;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Regions;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.Regions;
 

@@ -4,8 +4,8 @@ using System.Net.Http.Json;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using static AspireRedis.Chaos.Regions.DrillOperations;
 
 namespace AspireRedis.Chaos.Regions;

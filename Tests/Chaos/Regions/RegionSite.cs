@@ -1,8 +1,8 @@
 using System.Globalization;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Contracts;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Regions;

@@ -1,6 +1,6 @@
 using System.Globalization;
-using AspireRedis.Testing;
-using AspireRedis.Testing.Network;
+using AspireRedis.Harness;
+using AspireRedis.Harness.Network;
 
 namespace AspireRedis.Chaos.Shop;
 

@@ -1,9 +1,9 @@
 using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using AspireRedis.Harness.Network;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
-using AspireRedis.Testing.Network;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Shop;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using AspireRedis.Contracts;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Soak;

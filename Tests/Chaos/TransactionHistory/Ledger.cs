@@ -1,6 +1,6 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Banking;
-using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Chaos.TransactionHistory;

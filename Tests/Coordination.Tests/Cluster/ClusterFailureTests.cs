@@ -1,9 +1,8 @@
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

@@ -1,9 +1,9 @@
 using System.Diagnostics;
 using System.Globalization;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Xunit.Abstractions;
 

@@ -1,8 +1,8 @@
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Cluster;
 

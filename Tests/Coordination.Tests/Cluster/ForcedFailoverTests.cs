@@ -1,7 +1,6 @@
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 using Xunit.Abstractions;

@@ -1,5 +1,5 @@
 using System.Net;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination.Tests.Cluster;
 

@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 

@@ -1,5 +1,5 @@
 using System.Runtime.CompilerServices;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit.Sdk;
 
 namespace AspireRedis.Coordination.Tests.Conformance;

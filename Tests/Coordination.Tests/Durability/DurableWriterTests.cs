@@ -1,9 +1,9 @@
 using System.Text.RegularExpressions;
-using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.LocalServers;
-using AspireRedis.Testing;
-using AspireRedis.Topology;
 using AspireRedis.Coordination.Tests.Failover;
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using AspireRedis.Topology;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

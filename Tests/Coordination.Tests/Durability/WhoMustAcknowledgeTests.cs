@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

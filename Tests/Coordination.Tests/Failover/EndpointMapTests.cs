@@ -1,6 +1,6 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Testing;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Failover;

@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Failover;

@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.PubSub;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 

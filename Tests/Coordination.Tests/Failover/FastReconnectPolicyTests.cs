@@ -1,6 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Failover;

@@ -1,7 +1,6 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Testing;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 

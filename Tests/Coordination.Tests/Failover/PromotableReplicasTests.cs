@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 

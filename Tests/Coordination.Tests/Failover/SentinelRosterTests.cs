@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 

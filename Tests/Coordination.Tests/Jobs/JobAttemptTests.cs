@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;

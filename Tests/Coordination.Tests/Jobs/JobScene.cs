@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Jobs;

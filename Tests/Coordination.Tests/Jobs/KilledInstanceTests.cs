@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Jobs;
 

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Jobs;
-using AspireRedis.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using static AspireRedis.Coordination.RecurringJobOutcome;

@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Logging;
 using Xunit.Abstractions;
 

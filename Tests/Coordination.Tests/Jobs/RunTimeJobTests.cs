@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using static AspireRedis.Coordination.Tests.Jobs.JobScene;
 
 namespace AspireRedis.Coordination.Tests.Jobs;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Kills;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Coordination.Tests.Kills;

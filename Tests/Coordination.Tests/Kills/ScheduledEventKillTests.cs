@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 using Xunit.Sdk;

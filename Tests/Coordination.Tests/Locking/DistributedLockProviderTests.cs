@@ -1,6 +1,6 @@
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.DistributedLock;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Medallion.Threading;
 using Medallion.Threading.Redis;
 using Microsoft.Extensions.Time.Testing;

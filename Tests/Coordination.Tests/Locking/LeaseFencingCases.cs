@@ -1,6 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.Locking;
 

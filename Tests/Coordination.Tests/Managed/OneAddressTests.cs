@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

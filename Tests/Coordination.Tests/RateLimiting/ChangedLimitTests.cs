@@ -1,7 +1,6 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 

@@ -1,8 +1,7 @@
 using System.Collections.Concurrent;
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 

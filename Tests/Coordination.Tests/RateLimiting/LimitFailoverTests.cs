@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;

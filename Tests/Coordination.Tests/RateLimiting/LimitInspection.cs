@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;

@@ -1,6 +1,5 @@
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using FsCheck;
 using FsCheck.Fluent;
 

@@ -1,9 +1,8 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.RateLimiting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;

@@ -1,8 +1,7 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
 

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 

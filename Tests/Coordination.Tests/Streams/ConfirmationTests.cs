@@ -1,8 +1,8 @@
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;

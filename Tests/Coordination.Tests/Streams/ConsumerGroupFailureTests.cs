@@ -1,7 +1,7 @@
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;

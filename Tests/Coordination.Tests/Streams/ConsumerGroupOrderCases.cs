@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

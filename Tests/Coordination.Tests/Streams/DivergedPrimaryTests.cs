@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;

@@ -1,8 +1,8 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 

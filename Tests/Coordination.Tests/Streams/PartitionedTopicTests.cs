@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;
@@ -22,7 +22,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("01890a5d-ac96-774b-bcce-b302099a8057", 17662, 2, 14)]
     public void The_partition_of_a_key_is_its_crc16_modulo_their_number(string key, int crc, int ofFour, int ofSixteen)
     {
-        Assert.Equal(crc, AspireRedis.Coordination.Failover.Cluster.KeySlot.Crc16(System.Text.Encoding.UTF8.GetBytes(key)));
+        Assert.Equal(crc, AspireRedis.Coordination.Connection.KeySlot.Crc16(System.Text.Encoding.UTF8.GetBytes(key)));
         Assert.Equal(ofFour, new Partitions("p", 4).NumberOf(key));
         Assert.Equal(ofSixteen, new Partitions("p", 16).NumberOf(key));
         Assert.Equal(0, new Partitions("p", 1).NumberOf(key));

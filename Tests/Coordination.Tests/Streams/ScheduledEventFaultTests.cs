@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.Conformance;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text.Json;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 

@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Failover;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
 using StackExchange.Redis;

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
-using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination.Tests.Support;
 

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
-using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination.Tests.Support;
 

@@ -1,10 +1,9 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using AspireRedis.Coordination.RateLimiting;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Testing;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;

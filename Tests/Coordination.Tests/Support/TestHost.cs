@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;

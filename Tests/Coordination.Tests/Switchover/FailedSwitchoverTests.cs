@@ -1,7 +1,6 @@
-using AspireRedis.Coordination.Switchover;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

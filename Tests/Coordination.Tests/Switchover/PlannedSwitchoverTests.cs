@@ -1,8 +1,7 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Switchover;
-using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
 using AspireRedis.Coordination.Tests.Failover;
+using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

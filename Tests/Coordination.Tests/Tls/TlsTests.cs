@@ -1,12 +1,10 @@
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Locking.Redlock;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Cluster;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 

@@ -2,7 +2,7 @@ using AspireRedis.Coordination.Tests.Cluster;
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
 using AspireRedis.Coordination.Tests.Transactions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 // Runs the test cases on a cluster with three primaries, each with one replica.
 namespace AspireRedis.Coordination.Tests.Topologies.Cluster;

@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
 using AspireRedis.Coordination.Tests.Transactions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Pair = AspireRedis.Coordination.Tests.DurableWriterTests.Pair;
 
 // Runs the test cases that work on every topology on a single server. Each class has its own server. For durable writes, the server has a

@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.Locking;
 using AspireRedis.Coordination.Tests.Streams;
 using AspireRedis.Coordination.Tests.Transactions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 // Runs the test cases on a primary, two replicas and three Sentinels, which all classes share.
 namespace AspireRedis.Coordination.Tests.Topologies.Sentinels;

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Transactions;

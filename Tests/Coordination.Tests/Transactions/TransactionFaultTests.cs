@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 

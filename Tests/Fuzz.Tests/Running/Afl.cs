@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using SharpFuzz;
 
 namespace AspireRedis.Fuzzing.Running;

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.Regions;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Fuzzing.Targets;
 

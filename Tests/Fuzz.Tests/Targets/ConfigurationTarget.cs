@@ -1,4 +1,4 @@
-using AspireRedis.Client;
+using AspireRedis.AspNetCore;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Regions;

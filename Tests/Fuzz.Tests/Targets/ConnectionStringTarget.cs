@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Regions;
 using StackExchange.Redis;
 

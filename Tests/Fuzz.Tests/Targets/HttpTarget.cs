@@ -1,6 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Fuzzing.Targets;
 

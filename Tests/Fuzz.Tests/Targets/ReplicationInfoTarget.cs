@@ -1,6 +1,5 @@
 using System.Text;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Regions;
 using AspireRedis.Topology;
 

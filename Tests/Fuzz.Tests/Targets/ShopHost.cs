@@ -1,8 +1,8 @@
 using System.Globalization;
+using AspireRedis.Harness;
 using AspireRedis.Inventory;
 using AspireRedis.LocalServers;
 using AspireRedis.Orders;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Mvc.Testing;

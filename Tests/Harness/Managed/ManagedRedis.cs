@@ -4,7 +4,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using AspireRedis.Topology;
 
-namespace AspireRedis.Testing;
+namespace AspireRedis.Harness;
 
 /// <summary>An imitation of a managed Redis service. <c>standin.py</c> describes the profiles and commands.</summary>
 public sealed class ManagedRedis : IAsyncDisposable

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace AspireRedis.Testing.Network;
+namespace AspireRedis.Harness.Network;
 
 /// <summary>One connection through a <see cref="SimulatedNetwork"/>.</summary>
 internal sealed class ProxiedConnection(SimulatedNetwork network, Socket client, string target, IPEndPoint server)

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace AspireRedis.Testing.Network;
+namespace AspireRedis.Harness.Network;
 
 /// <summary>
 /// Simulates a network between local processes. Tests can cut its links. Each process listens on 127.0.0.2. This class listens on the same

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace AspireRedis.Testing.Network;
+namespace AspireRedis.Harness.Network;
 
 /// <summary>Uses <c>/proc</c> to find the processes that own local TCP connections. Linux only.</summary>
 internal static class SocketOwner

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Switchover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

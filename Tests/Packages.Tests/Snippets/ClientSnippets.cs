@@ -1,4 +1,3 @@
-using AspireRedis.Client;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Hosting;

@@ -1,6 +1,5 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Client.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.RateLimiting;

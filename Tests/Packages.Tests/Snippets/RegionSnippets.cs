@@ -13,7 +13,7 @@ internal static class RegionSnippets
     {
         #region region-of-a-service
         builder.AddRedisRegion();         // Regions:Name and Regions:Regions, see RegionOptions
-        builder.AddRedisCoordination();   // package AspireRedis.Client
+        builder.AddRedisCoordination();   // package AspireRedis.AspNetCore
         #endregion
     }
 

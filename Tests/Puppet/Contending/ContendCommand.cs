@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Runtime.InteropServices;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Puppet.Contending.Locks;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;

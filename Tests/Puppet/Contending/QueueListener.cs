@@ -1,5 +1,5 @@
 using System.Diagnostics.Metrics;
-using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.Contending;
 

@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 

@@ -3,8 +3,8 @@ using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using Microsoft.IdentityModel.Tokens;
 
 namespace AspireRedis.Shop.Tests.Access;

@@ -1,8 +1,8 @@
+using AspireRedis.Harness;
 using AspireRedis.Inventory;
 using AspireRedis.Notifications;
 using AspireRedis.Orders;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Mvc.Testing;
 using Microsoft.AspNetCore.Routing;

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Shop.Tests.Access;
 

@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;

@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 using static AspireRedis.Shop.Tests.Deployment.ComposeShop;
 

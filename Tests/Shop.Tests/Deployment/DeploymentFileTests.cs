@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Shop.Tests.Deployment;

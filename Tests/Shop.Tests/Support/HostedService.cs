@@ -30,7 +30,7 @@ internal sealed class HostedService : IAsyncDisposable
     /// <summary>Gets whether the service stopped on its own, for example because of invalid settings.</summary>
     public bool HasStopped => _stopped.IsCancellationRequested;
 
-    /// <param name="project">A project name from <see cref="Testing.ShopServices"/>.</param>
+    /// <param name="project">A project name from <see cref="Harness.ShopServices"/>.</param>
     /// <param name="environment">The environment variables that the service would receive as a separate process.</param>
     /// <param name="configure">Configures the host after the environment variables have been applied.</param>
     public static Task<HostedService> StartAsync(

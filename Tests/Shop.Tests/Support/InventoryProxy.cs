@@ -1,4 +1,4 @@
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;

@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Testing;

@@ -1,5 +1,5 @@
 using AspireRedis.Coordination;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using AspireRedis.Tool.Doctor;
 using AspireRedis.Tool.Doctor.Reading;
 using AspireRedis.Tool.Doctor.Rules;

@@ -1,5 +1,5 @@
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor;
 using AspireRedis.Tool.Doctor.Rules;

@@ -1,8 +1,7 @@
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Monitoring;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
 using AspireRedis.Tool;
 using AspireRedis.Tool.Doctor.Reading;
 using AspireRedis.Tool.Doctor.Rules;

@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
-using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 
-namespace AspireRedis.Coordination.Diagnostics;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Provides the spans and metrics of this library. Pass <see cref="Name"/> to the OpenTelemetry methods <c>AddSource</c> and

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

@@ -1,6 +1,5 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

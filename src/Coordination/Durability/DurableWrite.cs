@@ -1,8 +1,8 @@
 using System.Diagnostics;
 using System.Net;
 using System.Threading.Tasks.Sources;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

@@ -1,5 +1,3 @@
-using AspireRedis.Coordination.Failover;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>

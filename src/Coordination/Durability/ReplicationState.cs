@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination;
 

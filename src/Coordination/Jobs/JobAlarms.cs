@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 

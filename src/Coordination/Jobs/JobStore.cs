@@ -1,6 +1,5 @@
 using System.Diagnostics.Metrics;
 using System.Text.Json.Serialization;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;

@@ -1,10 +1,10 @@
 using System.Net;
-using AspireRedis.Coordination.Failover.Tls;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Monitoring;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Delays the start of the host until Redis is connected, but only for a limited time. Logs when the shared connection is lost or restored.

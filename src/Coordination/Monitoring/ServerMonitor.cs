@@ -1,13 +1,12 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Globalization;
-using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Monitoring;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Reads the state of the primaries, their replicas and the Sentinels every five seconds. Records metrics, and logs changes. OpenTelemetry

@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Monitoring;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The latest reading of each primary, by shard index. <see cref="ServerMonitor"/> updates them, and health checks use them.

@@ -1,8 +1,8 @@
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Monitoring;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Prevents the host from starting if the library cannot work with the servers, or if they do not support the configured level of

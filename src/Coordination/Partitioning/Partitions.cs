@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Coordination;
 

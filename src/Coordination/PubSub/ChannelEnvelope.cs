@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Diagnostics;
 using System.Text.Json;
-using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination;
 

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

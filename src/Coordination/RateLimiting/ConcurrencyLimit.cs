@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Limits the number of permits that are in use at the same time, in all processes together. Dispose the lease to return its permits. Until

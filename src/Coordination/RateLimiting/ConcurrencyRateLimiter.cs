@@ -1,6 +1,4 @@
-using AspireRedis.Coordination.Failover;
-
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting callers. This class

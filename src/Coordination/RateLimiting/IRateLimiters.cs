@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Creates rate limiters that all processes share. The limiters derive from <see cref="RateLimiter"/>, so you can use them with the ASP.NET

@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The limits that this process enforces while Redis is unavailable. Local limits outlive the limiters that use them, because .NET disposes

@@ -1,7 +1,6 @@
 using System.Diagnostics.Metrics;
-using AspireRedis.Coordination.Diagnostics;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>The metrics of one policy. There is no partition tag, because a policy can have one partition per customer.</summary>
 internal sealed class RateLimitMetrics(string policy)

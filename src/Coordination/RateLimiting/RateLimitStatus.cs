@@ -1,6 +1,6 @@
 using System.Threading.RateLimiting;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>The state of a limit after a decision. It provides the values for the HTTP headers RateLimit-Policy and RateLimit.</summary>
 /// <param name="Policy">The policy name; see <see cref="RedisRateLimit.Policy"/>.</param>

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Tracks whether Redis replies to the limiters in time. While it does not, only one caller per <see cref="Pause"/> calls Redis, so that

@@ -1,7 +1,7 @@
 using System.Threading.RateLimiting;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// A limit that all processes with the same <see cref="Policy"/> share: a <see cref="TokenBucketLimit"/>, <see cref="FixedWindowLimit"/>,

@@ -1,8 +1,7 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Enforces the limit of one partition. Redis makes the decisions; while it is unavailable, the local limit applies. Derived classes

@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <inheritdoc cref="IRateLimiters"/>
 public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable

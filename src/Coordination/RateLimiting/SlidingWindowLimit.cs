@@ -1,7 +1,7 @@
 using System.Threading.RateLimiting;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Limits the number of permits in any period as long as <see cref="Window"/>. The window is divided into segments, and permits become

@@ -3,7 +3,7 @@ using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Enforces a <see cref="TimedRateLimit"/> for one partition. Callers in this process are served in order of arrival. A rejection from

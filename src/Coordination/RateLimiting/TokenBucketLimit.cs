@@ -1,7 +1,7 @@
 using System.Threading.RateLimiting;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.RateLimiting;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Limits permits with a token bucket that is refilled at a constant rate. In any period <c>t</c>, callers can acquire at most

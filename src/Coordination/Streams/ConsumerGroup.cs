@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.RateLimiting;
 using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.Logging;
 

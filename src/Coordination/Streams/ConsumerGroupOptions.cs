@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.RateLimiting;
 
 namespace AspireRedis.Coordination;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json;
-using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

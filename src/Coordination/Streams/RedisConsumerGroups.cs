@@ -1,5 +1,4 @@
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

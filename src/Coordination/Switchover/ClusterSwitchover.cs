@@ -1,13 +1,11 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Switchover;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Promotes a replica of a Redis Cluster shard without losing a write, for example before maintenance. It uses <c>CLUSTER FAILOVER</c>:

@@ -1,11 +1,10 @@
 using System.Diagnostics;
 using System.Net;
-using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Switchover;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Promotes a replica without losing a write, for example before maintenance. It pauses writes, waits until all replicas have caught up,

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination.Diagnostics;
 
-namespace AspireRedis.Coordination.Switchover;
+namespace AspireRedis.Coordination;
 
 /// <summary>The options for <see cref="PlannedSwitchover"/>.</summary>
 public sealed record PlannedSwitchoverOptions

@@ -1,6 +1,6 @@
 using System.Net;
 
-namespace AspireRedis.Coordination.Switchover;
+namespace AspireRedis.Coordination;
 
 /// <summary>The result of a planned switchover.</summary>
 /// <param name="From">The address of the old primary.</param>

@@ -1,4 +1,4 @@
-namespace AspireRedis.Coordination.Switchover;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The exception that is thrown when a planned switchover fails. <see cref="Promoted"/> indicates whether there is a new primary anyway.

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
-using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;

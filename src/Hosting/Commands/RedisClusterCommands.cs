@@ -1,8 +1,8 @@
 using System.Globalization;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
 

@@ -1,6 +1,6 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
 
 namespace AspireRedis.Hosting.Commands;

@@ -1,8 +1,7 @@
 using System.Globalization;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Switchover;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;

@@ -1,6 +1,6 @@
 using System.Security.Authentication;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Doctor;

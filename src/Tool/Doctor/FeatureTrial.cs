@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
-using AspireRedis.Coordination.Monitoring;
-using AspireRedis.Coordination.RateLimiting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;

@@ -1,7 +1,7 @@
 using System.Globalization;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Contending;
-using AspireRedis.Testing;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 

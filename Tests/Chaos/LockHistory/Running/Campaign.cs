@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using AspireRedis.Chaos.LockHistory.Picture;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.LockHistory.Running;
 

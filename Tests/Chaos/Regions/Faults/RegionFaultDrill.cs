@@ -2,8 +2,8 @@ using System.Globalization;
 using AspireRedis.Chaos.Checking;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using AspireRedis.Regions;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Chaos.Regions.Faults;
 

@@ -1,8 +1,8 @@
 using System.Globalization;
 using System.Text.Json;
-using AspireRedis.Regions;
+using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Testing;
+using AspireRedis.Regions;
 
 namespace AspireRedis.Chaos.Regions.Faults;
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
-using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Locking.Redlock;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using AspireRedis.Puppet.Jobs;
-using AspireRedis.Testing;
 
 namespace AspireRedis.Coordination.Tests.Locking.Redlock;
 

@@ -1,6 +1,5 @@
-using AspireRedis.Coordination.Locking.Redlock;
 using AspireRedis.Coordination.Tests.Support;
-using AspireRedis.Testing;
+using AspireRedis.Harness;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Locking.Redlock;

@@ -1,6 +1,6 @@
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The exception that is thrown when too many nodes have failed for a majority to be possible. If some nodes granted the lease, they

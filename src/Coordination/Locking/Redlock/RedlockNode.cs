@@ -1,11 +1,11 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Failover;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Connects to one of the independent Redis servers, checks whether it may vote, and retries releases that did not reach it.

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>The nodes of a provider. Requests are sent to all of them at the same time. Safe for concurrent use.</summary>
 internal sealed class RedlockNodeSet : IAsyncDisposable

@@ -1,8 +1,8 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>Provides options for a <see cref="RedlockProvider"/>. All clients of the same nodes must use the same options.</summary>
 public sealed class RedlockOptions

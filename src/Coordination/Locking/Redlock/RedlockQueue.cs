@@ -2,7 +2,7 @@ using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Keeps a <see cref="RedlockQueue"/> for each lease that callers in this process are waiting for. Safe for concurrent use.

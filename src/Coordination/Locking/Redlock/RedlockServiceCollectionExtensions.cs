@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Locking.Redlock;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;

@@ -1,4 +1,4 @@
-namespace AspireRedis.Coordination.Locking.Redlock;
+namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Creates fencing tokens for leases on independent nodes. A node grants a lease only if the token is higher than the last one it has seen.

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Failover;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 

@@ -1,5 +1,4 @@
 using System.Threading.RateLimiting;
-using AspireRedis.Coordination.RateLimiting;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 

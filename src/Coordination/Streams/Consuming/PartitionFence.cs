@@ -1,5 +1,4 @@
 using System.Diagnostics.CodeAnalysis;
-using AspireRedis.Coordination.Failover;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;

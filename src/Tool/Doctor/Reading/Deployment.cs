@@ -1,4 +1,4 @@
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Tool.Doctor.Reading;
 

@@ -1,8 +1,6 @@
 using System.Globalization;
 using System.Net;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Failover.Cluster;
-using AspireRedis.Coordination.Failover.Tls;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Doctor.Reading;

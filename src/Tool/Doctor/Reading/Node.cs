@@ -1,5 +1,5 @@
 using System.Net;
-using AspireRedis.Coordination.Failover;
+using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Doctor.Reading;

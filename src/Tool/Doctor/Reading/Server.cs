@@ -1,5 +1,5 @@
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Monitoring;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Tool.Doctor.Reading;
 

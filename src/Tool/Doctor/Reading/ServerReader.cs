@@ -1,6 +1,6 @@
 using System.Globalization;
-using AspireRedis.Coordination.Failover;
-using AspireRedis.Coordination.Monitoring;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Tool.Doctor.Reading;
 

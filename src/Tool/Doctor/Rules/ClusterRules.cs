@@ -1,5 +1,5 @@
 using System.Globalization;
-using AspireRedis.Coordination.Failover.Cluster;
+using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Tool.Doctor.Rules;
 

@@ -1,0 +1,20 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>
+/// Binds the options of a consumer group to the section <c>Consumer</c>, and then to <c>Consumer:GROUP</c>. <c>Consumer:Name</c> is the
+/// name of this instance.
+/// </summary>
+internal sealed class ConsumerSettings(IConfiguration configuration) : IPostConfigureOptions<ConsumerGroupOptions>
+{
+    public void PostConfigure(string? name, ConsumerGroupOptions options)
+    {
+        var section = configuration.GetSection("Consumer");
+        section.Bind(options);
+        section.GetSection(name ?? "").Bind(options);
+        options.Consumer = section["Name"] ?? options.Consumer;
+    }
+}

@@ -1,0 +1,42 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>
+/// Checks that each shard in a Redis Cluster has a primary that responds and a replica in sync. The result is unhealthy if no shard
+/// responds. The result is degraded if only some shards fail the check, because requests for the other shards still work. This check writes
+/// nothing.
+/// </summary>
+internal sealed class ClusterHealthCheck(IDeploymentInspector inspector, TimeProvider clock) : IHealthCheck
+{
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
+
+    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(context);
+        IReadOnlyList<ShardStatus> shards;
+        try
+        {
+            shards = await inspector.DescribeShardsAsync(cancellationToken).WaitAsync(s_timeout, clock, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e.IsRedisError())
+        {
+            return new HealthCheckResult(
+                context.Registration.FailureStatus, $"Some shards did not respond within {s_timeout.TotalSeconds:0} s.");
+        }
+        var data = shards.ToDictionary(s => $"shard {s.Number}", s => (object)(s.Status is { } status
+            ? $"{status.Primary}, {status.Replicas.Count(r => r.IsInSync)} replicas, slots {s.Slots}" : $"no response, slots {s.Slots}"));
+        var silent = shards.Where(s => s.Status is null).ToList();
+        var alone = shards.Where(s => s.Status?.Replicas.Any(r => r.IsInSync) == false).ToList();
+        return silent.Count == shards.Count
+            ? new HealthCheckResult(context.Registration.FailureStatus,
+                shards.Count == 0 ? "The cluster has no known shards." : "No shard in the cluster responds.", data: data)
+            : silent.Count > 0 ? HealthCheckResult.Degraded($"{Names(silent)}: no response.", data: data)
+            : alone.Count > 0 ? HealthCheckResult.Degraded($"{Names(alone)}: no replica.", data: data)
+            : HealthCheckResult.Healthy($"All {shards.Count} shards in the cluster have a primary and a replica.", data);
+    }
+
+    private static string Names(List<ShardStatus> shards) => $"Shard {string.Join(", ", shards.Select(s => s.Number))}";
+}

@@ -1,0 +1,18 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>
+/// Reports the alarms of recurring jobs and leader services. The result is degraded at worst, because the service can still respond to
+/// requests.
+/// </summary>
+internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHealthCheck
+{
+    private const int MaxProblems = 10;
+
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+        => Task.FromResult(region.IsStandby ? HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.")
+            : alarms.Problems is { Count: > 0 } problems ? HealthCheckResult.Degraded(string.Join(' ', problems.Take(MaxProblems)))
+            : HealthCheckResult.Healthy());
+}

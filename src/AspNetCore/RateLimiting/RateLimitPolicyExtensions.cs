@@ -1,0 +1,115 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Threading.RateLimiting;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.RateLimiting;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Provides extension methods that add rate limits from configuration.</summary>
+public static class RateLimitPolicyExtensions
+{
+    /// <summary>
+    /// Adds a rate limiting policy for each section in <c>RateLimits</c>. A section contains the settings of a
+    /// <see cref="TokenBucketLimit"/>, and its name is the policy name for <c>RequireRateLimiting</c>. All instances of the service share
+    /// the limits. Each signed-in user has a separate limit. For anonymous callers, each IP address has one.
+    /// </summary>
+    /// <remarks>
+    /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after <c>UseAuthentication</c>. The application
+    /// fails to start if a section lacks a required setting, or if an endpoint requires a policy that does not exist. To disable all
+    /// limits, set <c>RateLimits:Enabled</c> to false.
+    /// </remarks>
+    /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
+    /// <param name="builder">The host builder.</param>
+    /// <returns>The same builder.</returns>
+    public static TBuilder AddRedisRateLimits<TBuilder>(this TBuilder builder)
+        where TBuilder : IHostApplicationBuilder
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        var section = builder.Configuration.GetSection("RateLimits");
+        var isEnabled = section.GetValue("Enabled", true);
+        builder.Services.AddRateLimiter(options
+            => options.OnRejected = (context, _) => new ValueTask(context.Lease.RateLimitProblem().ExecuteAsync(context.HttpContext)));
+        foreach (var policy in section.GetChildren().Where(child => child.GetChildren().Any()))
+        {
+            var limit = new TokenBucketLimit { Policy = policy.Key, TokenLimit = 0, TokensPerPeriod = 0 };
+            policy.Bind(limit);
+            builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
+            {
+                Check(limit, policy.Path, limiters);
+                options.AddPolicy(policy.Key, context
+                    => isEnabled ? limiters.Partition(limit, CallerOf(context)) : RateLimitPartition.GetNoLimiter(""));
+            });
+        }
+        builder.Services.AddTransient<IStartupFilter, PolicyCheck>();
+        return builder;
+    }
+
+    /// <exception cref="InvalidOperationException">A setting is missing or out of range.</exception>
+    private static void Check(TokenBucketLimit limit, string section, IRateLimiters limiters)
+    {
+        try
+        {
+            limiters.Create(limit, "").Dispose();
+        }
+        catch (ArgumentException e)
+        {
+            throw new InvalidOperationException($"The configuration section '{section}' is not a valid rate limit: {e.Message}", e);
+        }
+    }
+
+    private static string CallerOf(HttpContext context)
+    {
+        if (context.User.Identity?.Name is { } user)
+        {
+            return $"user {user}";
+        }
+        var address = context.Connection.RemoteIpAddress;
+        // Internet providers assign a whole /64 network to each customer, who could otherwise use many addresses to avoid the limit.
+        return address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
+            ? $"{new IPAddress([.. address.GetAddressBytes().AsSpan(0, 8), .. new byte[8]])}/64"
+            : $"{address?.MapToIPv4()}";
+    }
+
+    /// <summary>
+    /// Makes the application fail at startup if a policy is missing. Otherwise, ASP.NET Core would respond to each request for the endpoint
+    /// with status 500.
+    /// </summary>
+    private sealed class PolicyCheck(IOptions<RateLimiterOptions> options) : IStartupFilter
+    {
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
+        {
+            // The endpoints do not exist before this call.
+            next(app);
+            foreach (var endpoint in app.ApplicationServices.GetService<EndpointDataSource>()?.Endpoints ?? [])
+            {
+                if (endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName is { } policy && !Exists(policy))
+                {
+                    throw new InvalidOperationException($"The endpoint '{endpoint.DisplayName}' requires the rate limit '{policy}', but "
+                        + $"the configuration has no section 'RateLimits:{policy}'.");
+                }
+            }
+        };
+
+        private bool Exists(string policy)
+        {
+            try
+            {
+                // The options have no public list of policies, but they reject a second policy with the same name.
+                options.Value.AddPolicy(policy, _ => RateLimitPartition.GetNoLimiter(""));
+                return false;
+            }
+            catch (ArgumentException)
+            {
+                return true;
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+using System.Globalization;
+using System.Threading.RateLimiting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.HttpResults;
+using Microsoft.Extensions.Primitives;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Provides extension methods that inform HTTP callers about rate limits. The methods set the headers <c>RateLimit-Policy</c> and
+/// <c>RateLimit</c>, and return problem details for rejected requests (draft-ietf-httpapi-ratelimit-headers-11).
+/// </summary>
+public static class RateLimitResponseExtensions
+{
+    /// <summary>The problem details <c>type</c> for a request that exceeds the limit (status 429).</summary>
+    public const string QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded";
+
+    /// <summary>The problem details <c>type</c> for a request that is rejected because Redis is unavailable (status 503).</summary>
+    public const string TemporaryReducedCapacity = "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
+
+    /// <summary>
+    /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy are replaced, because
+    /// ASP.NET Core may query a limiter twice for one request. Does nothing if the lease comes from another library's limiter.
+    /// </summary>
+    /// <remarks>
+    /// In the header, <c>r</c> is the number of remaining requests, and <c>t</c> is a time in seconds. A client that distributes its
+    /// requests evenly over this time stays within the limit. The time is never longer than <c>Retry-After</c>.
+    /// </remarks>
+    /// <param name="response">The response. Headers that were already sent are not changed.</param>
+    /// <param name="lease">The lease, whether it was acquired or not.</param>
+    public static void AddRateLimit(this HttpResponse response, RateLimitLease lease)
+    {
+        ArgumentNullException.ThrowIfNull(response);
+        ArgumentNullException.ThrowIfNull(lease);
+        if (!lease.TryGetMetadata(RateLimitMetadata.Status, out var status) || response.HasStarted)
+        {
+            return;
+        }
+        var (policy, limit, remaining) = ($"\"{status!.Policy}\"", status.Limit, status.Remaining);
+        if (status.Window is not { } window)
+        {
+            Append("RateLimit-Policy", $"{policy};q={limit};qu=\"concurrent-requests\"");
+            Append("RateLimit", $"{policy};r={remaining}");
+            return;
+        }
+        Append("RateLimit-Policy", $"{policy};q={limit};w={Seconds(window)}");
+        var effective = RetryAfter(lease) ?? Seconds(TimeSpan.FromSeconds(
+            Math.Max(status.Reset?.TotalSeconds ?? 0, window.TotalSeconds * remaining / limit)));
+        Append("RateLimit", $"{policy};r={remaining};t={effective}");
+
+        void Append(string field, FormattableString value) => response.Headers[field] = new StringValues(
+        [
+            .. response.Headers[field].Where(other => other?.StartsWith($"{policy};", StringComparison.Ordinal) != true),
+            value.ToString(CultureInfo.InvariantCulture),
+        ]);
+    }
+
+    /// <summary>
+    /// Returns the response for a rejected request. The status is 429, or 503 if the limit could not be checked because Redis is
+    /// unavailable. If the time is known, the response has a <c>Retry-After</c> header. Use this method in
+    /// <c>RateLimiterOptions.OnRejected</c> or in an endpoint filter.
+    /// </summary>
+    /// <param name="lease">The lease that was not acquired.</param>
+    public static IResult RateLimitProblem(this RateLimitLease lease)
+    {
+        ArgumentNullException.ThrowIfNull(lease);
+        lease.TryGetMetadata(RateLimitMetadata.Status, out var status);
+        var extensions = status is null ? null : new Dictionary<string, object?> { ["violated-policies"] = new[] { status.Policy } };
+        var problem = status?.Source == RateLimitSource.Unavailable
+            ? TypedResults.Problem("The rate limit cannot be checked at the moment. Try again later.",
+                statusCode: StatusCodes.Status503ServiceUnavailable, type: TemporaryReducedCapacity,
+                title: "Request cannot be satisfied due to temporary server capacity constraints", extensions: extensions)
+            : TypedResults.Problem("Too many requests. Try again after the time in the Retry-After header.",
+                statusCode: StatusCodes.Status429TooManyRequests, type: QuotaExceeded,
+                title: "Request cannot be satisfied as assigned quota has been exceeded", extensions: extensions);
+        return new Rejection(problem, RetryAfter(lease));
+    }
+
+    /// <summary>
+    /// Returns a limiter that works like <paramref name="limiter"/>, but also adds its headers to the response for every request. Use it
+    /// for <c>RateLimiterOptions.GlobalLimiter</c>. <c>OnRejected</c> cannot add these headers to every response, because ASP.NET Core
+    /// calls it only for rejected requests.
+    /// </summary>
+    /// <param name="limiter">The limiter.</param>
+    public static PartitionedRateLimiter<HttpContext> WithResponseFields(this PartitionedRateLimiter<HttpContext> limiter)
+    {
+        ArgumentNullException.ThrowIfNull(limiter);
+        return new AnnouncingLimiter(limiter);
+    }
+
+    private static long? RetryAfter(RateLimitLease lease)
+        => lease.TryGetMetadata(MetadataName.RetryAfter, out var after) ? Seconds(after) : null;
+
+    /// <summary>Returns the time in seconds, rounded up and at least 1, so that clients never retry too early.</summary>
+    private static long Seconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));
+
+    private sealed class Rejection(ProblemHttpResult problem, long? retryAfter) : IResult
+    {
+        public Task ExecuteAsync(HttpContext httpContext)
+        {
+            if (retryAfter is { } seconds)
+            {
+                httpContext.Response.Headers.RetryAfter = seconds.ToString(CultureInfo.InvariantCulture);
+            }
+            return problem.ExecuteAsync(httpContext);
+        }
+    }
+
+    private sealed class AnnouncingLimiter(PartitionedRateLimiter<HttpContext> inner) : PartitionedRateLimiter<HttpContext>
+    {
+        public override RateLimiterStatistics? GetStatistics(HttpContext resource) => inner.GetStatistics(resource);
+
+        protected override RateLimitLease AttemptAcquireCore(HttpContext resource, int permitCount)
+            => Announced(resource, inner.AttemptAcquire(resource, permitCount));
+
+        protected override async ValueTask<RateLimitLease> AcquireAsyncCore(
+            HttpContext resource, int permitCount, CancellationToken cancellationToken)
+            => Announced(resource, await inner.AcquireAsync(resource, permitCount, cancellationToken).ConfigureAwait(false));
+
+        protected override void Dispose(bool disposing)
+        {
+            if (disposing)
+            {
+                inner.Dispose();
+            }
+            base.Dispose(disposing);
+        }
+
+        protected override async ValueTask DisposeAsyncCore()
+        {
+            await inner.DisposeAsync().ConfigureAwait(false);
+            await base.DisposeAsyncCore().ConfigureAwait(false);
+        }
+
+        private static RateLimitLease Announced(HttpContext context, RateLimitLease lease)
+        {
+            context.Response.AddRateLimit(lease);
+            return lease;
+        }
+    }
+}

@@ -1,0 +1,101 @@
+using System.Diagnostics.CodeAnalysis;
+using AspireRedis.AspNetCore;
+using AspireRedis.AspNetCore.Idempotency;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
+using OpenTelemetry.Metrics;
+using OpenTelemetry.Trace;
+using StackExchange.Redis;
+
+namespace Microsoft.Extensions.Hosting;
+
+/// <summary>Provides extension methods that add Redis to a host.</summary>
+public static class RedisClientBuilderExtensions
+{
+    // The tag for health checks of dependencies. If they fail, a restart of the service does not help.
+    private const string Ready = "ready";
+
+    /// <summary>
+    /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordinationCore"/> to a host, together with
+    /// health checks, traces and metrics. The host starts even if Redis is unavailable.
+    /// </summary>
+    /// <remarks>
+    /// <para>These health checks have the tag <c>ready</c>:</para>
+    /// <list type="bullet">
+    /// <item>
+    /// <c>redis</c> is unhealthy if no primary responds. With Sentinel, <c>redis</c> is degraded if there is no replica or no quorum
+    /// of Sentinels. With a Redis Cluster, <c>redis</c> is degraded if only some shards respond, or if a shard has no replica.
+    /// </item>
+    /// <item><c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>.</item>
+    /// <item><c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.</item>
+    /// <item>
+    /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck or has just failed.
+    /// </item>
+    /// </list>
+    /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
+    /// <para>
+    /// The configuration overrides options that are set in code: the section <c>Redis</c> for <see cref="RedisCoordinationOptions"/>, and
+    /// <c>Consumer</c> and <c>Consumer:GROUP</c> for <see cref="ConsumerGroupOptions"/>.
+    /// </para>
+    /// <para>
+    /// To use several deployments, call this method once for each. From the second deployment on, the services are keyed services, with the
+    /// connection name as the key. The names of their health checks end with the connection name, such as <c>redis:other</c>.
+    /// </para>
+    /// </remarks>
+    /// <param name="builder">The host builder.</param>
+    /// <param name="connectionName">
+    /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string is missing. A Redis
+    /// Cluster is detected. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that Sentinels report
+    /// to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this setting's name, use capital letters,
+    /// and underscores instead of hyphens. The AppHost provides the setting if Redis runs in containers.
+    /// </param>
+    /// <param name="configureOptions">
+    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
+    /// servers, the options start as a copy of that client's options.
+    /// </param>
+    /// <returns>A builder that adds handlers and settings.</returns>
+    public static RedisCoordinationBuilder AddRedisCoordination(
+        this IHostApplicationBuilder builder, string connectionName = "redis", Action<ConfigurationOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        var names = builder.Services.DeploymentNames();
+        if (names.Contains(connectionName))
+        {
+            return builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
+        }
+        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, builder.Configuration.GetSection("Redis").Bind);
+        var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
+        if (names.Count == 0)
+        {
+            IdempotentRequests.AddTo(redis);
+        }
+        builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
+        builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
+        // This has no effect unless the application adds OpenTelemetry tracing and metrics.
+        builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
+        builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
+        builder.Services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
+        builder.Services.AddOptions<ServerHealthOptions>().BindConfiguration("Redis:Health")
+            .Validate(o => o.MaxMemory is > 0 and <= 1, "Redis:Health:MaxMemory must be greater than 0 and at most 1.").ValidateOnStart();
+
+        var key = builder.Services.KeyOf(connectionName);
+        var health = builder.Services.AddHealthChecks();
+        Add("redis", null, services => services.GetRequiredService<RedisDeployment>().IsCluster
+            ? Create<ClusterHealthCheck>(services) : Create<RedisHealthCheck>(services));
+        Add("consumers", HealthStatus.Degraded, Create<ConsumerHealthCheck>);
+        Add("jobs", HealthStatus.Degraded, Create<JobHealthCheck>);
+        Add("redis-server", HealthStatus.Degraded, Create<ServerHealthCheck>);
+        return redis;
+
+        void Add(string name, HealthStatus? failure, Func<IServiceProvider, IHealthCheck> create) => health.Add(new HealthCheckRegistration(
+            key is null ? name : $"{name}:{key}", provider => create(provider.Deployment(key)), failure, [Ready]));
+
+        static IHealthCheck Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
+            IServiceProvider services)
+            where T : IHealthCheck => ActivatorUtilities.CreateInstance<T>(services);
+    }
+}

@@ -1,0 +1,81 @@
+using System.Diagnostics;
+using System.Net;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Regularly asks one node for its view of the cluster. Each node has its own connection, so that a frozen node does not delay the others.
+/// </summary>
+internal sealed class ClusterNodeMonitor : IAsyncDisposable
+{
+    // A node that takes longer counts as unavailable. On a busy machine, even a healthy node needs some time to answer.
+    private static readonly TimeSpan s_bound = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_alive = TimeSpan.FromSeconds(1);
+
+    private readonly ClusterFollower _cluster;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly NodeLink _link;
+    private readonly Task _watching;
+    private volatile bool _isAnswering;
+    private long _answeredAt;
+    private string? _told;
+
+    public ClusterNodeMonitor(ClusterFollower cluster, EndPoint node, ConfigurationOptions options)
+    {
+        _cluster = cluster;
+        _link = new NodeLink(node, reachedAt: null, options, s_bound);
+        Node = node;
+        _watching = Background.Run(WatchAsync);
+    }
+
+    public EndPoint Node { get; }
+
+    /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
+    public bool IsAlive => _isAnswering && Stopwatch.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alive;
+
+    public bool HasAnswered => Volatile.Read(ref _answeredAt) != 0;
+
+    /// <summary>Returns true if this error differs from the previous one. Callers use this to log each error only once.</summary>
+    public bool IsNewProblem(string refusal) => Interlocked.Exchange(ref _told, refusal) != refusal;
+
+    public Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
+        => _link.ExecuteAsync(cancellationToken, command);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _link.DisposeAsync().ConfigureAwait(false);
+        _stopping.Dispose();
+    }
+
+    private async Task WatchAsync()
+    {
+        var stopping = _stopping.Token;
+        while (!stopping.IsCancellationRequested)
+        {
+            var hurried = _cluster.RefreshRequested;
+            try
+            {
+                var text = (string)(await _link.ExecuteAsync(stopping, "CLUSTER", "NODES").ConfigureAwait(false))!;
+                var view = ClusterView.Parse(text, Node);
+                Volatile.Write(ref _answeredAt, Stopwatch.GetTimestamp());
+                (_isAnswering, _told) = (true, null);
+                _cluster.Apply(this, view);
+            }
+            catch (Exception) when (stopping.IsCancellationRequested)
+            {
+                return;
+            }
+            catch (Exception e)
+            {
+                var wasAnswering = _isAnswering;
+                _isAnswering = false;
+                _cluster.OnNodeFailed(this, e, wasAnswering);
+            }
+            await Task.WhenAny(hurried, Task.Delay(_cluster.PollInterval, stopping)).ConfigureAwait(false);
+        }
+    }
+}

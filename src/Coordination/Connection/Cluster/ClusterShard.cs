@@ -1,0 +1,174 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// A shard of a cluster: a primary with its replicas, and a connection that always leads to the current primary. A failover changes the
+/// shard's primary, but not the shard itself. Safe for concurrent use.
+/// </summary>
+internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
+{
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
+
+    // Without INFO and CLUSTER, the client cannot detect the cluster. Otherwise, it would follow MOVED replies and connect to other nodes
+    // without the tunnel. Disabling SELECT stops the client from sending it before each command that uses ExecuteAsync.
+    private static readonly CommandMap s_commands = CommandMap.Create(["CLUSTER", "INFO", "SELECT"], available: false);
+
+    private readonly ClusterFollower _cluster;
+    private readonly ILogger _logger;
+    // Maps addresses to node IDs. Connections may still lead to a former primary, so its address is kept.
+    private readonly ConcurrentDictionary<EndPoint, string> _ids = new();
+    private volatile string _primaryId;
+    private volatile IConnectionMultiplexer? _connection;
+
+    /// <param name="cluster">The cluster that contains the shard.</param>
+    /// <param name="index">The zero-based index of the shard.</param>
+    /// <param name="primaryId">The ID of the primary.</param>
+    /// <param name="primary">The address of the primary.</param>
+    /// <param name="options">The connection options. Their endpoints are replaced.</param>
+    /// <param name="logger">The logger.</param>
+    public ClusterShard(
+        ClusterFollower cluster, int index, string primaryId, EndPoint primary, ConfigurationOptions options, ILogger logger)
+    {
+        _cluster = cluster;
+        _logger = logger;
+        _ids[primary] = _primaryId = primaryId;
+        Index = index;
+        Route = new PrimaryRoute(new FailoverObserver(logger, isAnnounced: false));
+        Route.Follow(primary, planned: false);
+        Options = options.Clone();
+        new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, string.Create(CultureInfo.InvariantCulture, $"cluster-shard-{index + 1}"));
+        Options.CommandMap = s_commands;
+        Options.ConfigurationChannel = "";
+        // Without INFO, the client cannot read the server version, and would assume 3.0.
+        Options.DefaultVersion = new Version(7, 0);
+        Connected = Background.Run(ConnectAsync);
+    }
+
+    /// <summary>Gets the zero-based index of the shard, in the order of discovery.</summary>
+    public int Index { get; }
+
+    /// <summary>Gets a task that completes when the shared connection can be used, even if no node answers yet.</summary>
+    public Task Connected { get; }
+
+    public ConfigurationOptions Options { get; }
+
+    public string PrimaryId => _primaryId;
+
+    /// <inheritdoc/>
+    public PrimaryRoute Route { get; }
+
+    /// <inheritdoc/>
+    public string? Refusal => _cluster.Refusal;
+
+    /// <summary>Gets the shared connection.</summary>
+    /// <exception cref="RedisConnectionException">The connection has not been created yet.</exception>
+    public IConnectionMultiplexer Connection => _connection ?? throw new RedisConnectionException(ConnectionFailureType.UnableToConnect,
+        CommandFlags.None, $"Shard {Index + 1} of the cluster is not connected yet.");
+
+    /// <inheritdoc/>
+    public Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken) => Task.FromResult(Route.Primary!);
+
+    /// <inheritdoc/>
+    public PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers)
+        => _cluster.Replicas.Of(_ids.GetValueOrDefault(primary, _primaryId), followers);
+
+    /// <inheritdoc/>
+    public bool IsCurrent(in PromotableCount count) => _cluster.Replicas.IsCurrent(count);
+
+    /// <inheritdoc/>
+    public void Refresh() => _cluster.Refresh();
+
+    /// <summary>
+    /// Returns a section of <c>INFO</c> from the primary, and the primary's address. The shared connection cannot send <c>INFO</c>.
+    /// </summary>
+    /// <exception cref="RedisUnavailableException">The primary did not answer.</exception>
+    public async Task<(EndPoint? At, string Info)> InfoAsync(string section, CancellationToken cancellationToken)
+    {
+        var at = Route.Primary!;
+        return (at, await _cluster.InfoAsync(at, section, cancellationToken).ConfigureAwait(false));
+    }
+
+    /// <summary>
+    /// Returns the current primary if it has all writes that a former primary had when it was demoted. Returns null if writes are missing,
+    /// or if this cannot be determined in time.
+    /// </summary>
+    /// <remarks>
+    /// Both nodes store the ID of their shared replication history and the offset at which they left it (<c>master_replid2</c> and
+    /// <c>second_repl_offset</c>). If the former primary has more writes than the new one, it must copy all data again, and its stored ID
+    /// changes.
+    /// </remarks>
+    /// <param name="former">The address of the former primary.</param>
+    /// <param name="bound">The maximum time to wait until the former primary replicates from the new one.</param>
+    public async Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound)
+    {
+        var began = Stopwatch.GetTimestamp();
+        Refresh();
+        while (Stopwatch.GetElapsedTime(began) < bound)
+        {
+            var changed = Route.Changed;
+            var primary = Route.Primary!;
+            if (!primary.Equals(former))
+            {
+                try
+                {
+                    var now = ReplicationHistory.Parse(await _cluster.InfoAsync(primary, "replication", CancellationToken.None)
+                        .ConfigureAwait(false));
+                    var then = ReplicationHistory.Parse(await _cluster.InfoAsync(former, "replication", CancellationToken.None)
+                        .ConfigureAwait(false));
+                    if (now.IsPrimary && !then.IsPrimary && then.Id == now.Id)
+                    {
+                        return then.FormerId == now.FormerId && then.LeftAt > 0 && then.LeftAt <= now.LeftAt ? primary : null;
+                    }
+                }
+                catch (RedisUnavailableException)
+                {
+                    // The node may answer the next request.
+                }
+            }
+            await Task.WhenAny(changed, Task.Delay(s_look)).ConfigureAwait(false);
+        }
+        return null;
+    }
+
+    /// <summary>Returns the slots of the shard in Redis notation, such as <c>0-5460,5462</c>.</summary>
+    public string DescribeSlots() => _cluster.DescribeSlotsOf(this);
+
+    /// <summary>Called when another node has become the primary, or the primary has a new address.</summary>
+    /// <param name="primaryId">The ID of the primary.</param>
+    /// <param name="primary">The address of the primary.</param>
+    /// <param name="isGivenUp">
+    /// true if the former primary was demoted and is still running. It then answers the commands that it has already received.
+    /// </param>
+    public void Follow(string primaryId, EndPoint primary, bool isGivenUp)
+    {
+        var former = Route.Primary!;
+        _ids[primary] = _primaryId = primaryId;
+        if (!former.Equals(primary))
+        {
+            ConnectionMigration.Begin(Route, former, primary, isGivenUp, _logger);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await Connected.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_connection is { } connection)
+        {
+            await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
+        }
+    }
+
+    private async Task ConnectAsync()
+    {
+        var connection = await ConnectionAttempt.ConnectAsync(Options).ConfigureAwait(false);
+        Route.Attach(connection);
+        _connection = connection;
+    }
+}

@@ -1,0 +1,121 @@
+using System.Net.Sockets;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Specifies whether a failed command may have been applied, and whether a retry can help.</summary>
+public enum RedisFailureKind
+{
+    /// <summary>A retry does not help. The server rejected the command itself, or the exception does not come from Redis.</summary>
+    Final = 0,
+
+    /// <summary>
+    /// The command was not applied and can be retried. It was never sent, or the server cannot run it at the moment, for example because
+    /// the server is not a primary.
+    /// </summary>
+    NotApplied,
+
+    /// <summary>The command was sent, but its reply was lost. The command may have been applied.</summary>
+    Unknown,
+}
+
+/// <summary>Classifies the exceptions of failed commands.</summary>
+public static class RedisFailure
+{
+    /// <summary>Returns whether a failed command may have been applied.</summary>
+    /// <param name="exception">The exception from <see cref="RedisDeployment"/> or StackExchange.Redis.</param>
+    public static RedisFailureKind Of(Exception exception) => exception switch
+    {
+        RedisUnavailableException => RedisFailureKind.NotApplied,
+        RedisOutcomeUnknownException => RedisFailureKind.Unknown,
+        RedisConnectionException { CommandStatus: CommandStatus.WaitingToBeSent or CommandStatus.WaitingInBacklog }
+            => RedisFailureKind.NotApplied,
+        // The client had no connection on which to send the command.
+        RedisConnectionException { FailureType: ConnectionFailureType.UnableToConnect
+            or ConnectionFailureType.UnableToResolvePhysicalConnection } => RedisFailureKind.NotApplied,
+        RedisConnectionException => RedisFailureKind.Unknown,
+        RedisTimeoutException { Commandstatus: CommandStatus.WaitingToBeSent or CommandStatus.WaitingInBacklog }
+            => RedisFailureKind.NotApplied,
+        RedisTimeoutException => RedisFailureKind.Unknown,
+        // If the server rejects the client's own PING, for example because the server's disk is full, the client closes the connection.
+        // Commands that are waiting for a reply then fail with this error.
+        RedisServerException { Kind: RedisErrorKind.ConnectionFault } => RedisFailureKind.Unknown,
+        // The server is starting, was demoted, lost its primary or its replicas, or is running a slow script. A script that fails with one
+        // of these errors has not written anything. OutOfMemory and Misconfigured are final, because someone usually has to fix the server
+        // first.
+        RedisServerException { Kind: RedisErrorKind.ReadOnly or RedisErrorKind.Loading or RedisErrorKind.MasterDown
+            or RedisErrorKind.NoReplicas or RedisErrorKind.Busy } => RedisFailureKind.NotApplied,
+        RedisServerException when IsOnOtherNode(exception) || IsUnblocked(exception) => RedisFailureKind.NotApplied,
+        // The connection leads to a replica, for example during a failover.
+        RedisCommandException e when e.Message.StartsWith("Command cannot be issued to a replica", StringComparison.Ordinal)
+            => RedisFailureKind.NotApplied,
+        // If two threads notice that a connection was lost, the client may cancel its commands or fail them with the socket error.
+        OperationCanceledException { CancellationToken.CanBeCanceled: false } or IOException or SocketException => RedisFailureKind.Unknown,
+        _ => RedisFailureKind.Final,
+    };
+
+    /// <summary>
+    /// Returns true if an exception means that a command was refused. A retry must not throw such an exception after a lost reply, because
+    /// the earlier attempt may have been applied.
+    /// </summary>
+    internal static bool ImpliesNotApplied(Exception exception)
+        => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException;
+
+    /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
+    internal static async Task<T> AsReadAsync<T>(this Task<T> call)
+    {
+        try
+        {
+            return await call.ConfigureAwait(false);
+        }
+        catch (RedisOutcomeUnknownException e)
+        {
+            throw e.InnerException as RedisUnavailableException ?? new RedisUnavailableException(e.InnerException!);
+        }
+    }
+
+    /// <summary>Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.</summary>
+    internal static bool IsOnOtherNode(Exception exception) => exception switch
+    {
+        RedisServerException e => e.Kind is RedisErrorKind.Moved or RedisErrorKind.Ask or RedisErrorKind.UnknownRedirectTarget
+            or RedisErrorKind.TryAgain or RedisErrorKind.ClusterDown,
+        // The client cannot follow a MOVED or ASK reply, because the library's tunnel leads all its connections to the same node.
+        RedisConnectionException { FailureType: ConnectionFailureType.UnableToConnect } e
+            => e.Message.Contains(" serving hashslot ", StringComparison.Ordinal),
+        RedisUnavailableException { InnerException: { } inner } => IsOnOtherNode(inner),
+        _ => false,
+    };
+
+    /// <summary>Returns true if the user name or the password is wrong or missing.</summary>
+    internal static bool IsAuthenticationFailure(Exception exception)
+        => exception is RedisServerException { Kind: RedisErrorKind.WrongPass or RedisErrorKind.NoAuth }
+            or RedisConnectionException { FailureType: ConnectionFailureType.AuthenticationFailure };
+
+    /// <summary>Returns true if a server ended a blocking command because the server's role changed.</summary>
+    internal static bool IsUnblocked(Exception? exception) => exception.HasCode("UNBLOCKED");
+
+    /// <summary>
+    /// Returns true if an error reply starts with <paramref name="code"/>. Use this for errors without a <see cref="RedisErrorKind"/>,
+    /// such as those from the library's own scripts.
+    /// </summary>
+    internal static bool HasCode(this Exception? exception, string code)
+        => exception is RedisServerException && $"{exception.Message} ".StartsWith($"{code} ", StringComparison.Ordinal);
+
+    /// <summary>Creates the exception for an error reply that was not received through StackExchange.Redis.</summary>
+    internal static RedisServerException OfReply(string reply) => new(reply.Split(' ', 2)[0] switch
+    {
+        "ERR" => RedisErrorKind.UnknownError,
+        "MISCONF" => RedisErrorKind.Misconfigured,
+        "NOPERM" => RedisErrorKind.NoPermission,
+        "OOM" => RedisErrorKind.OutOfMemory,
+        // The other kinds have the same names as their error codes.
+        var code => Enum.TryParse<RedisErrorKind>(code, ignoreCase: true, out var kind) ? kind : RedisErrorKind.Unknown,
+    }, CommandFlags.None, reply);
+
+    /// <summary>
+    /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example by cancelling or
+    /// by passing an invalid argument.
+    /// </summary>
+    internal static bool IsRedisError(this Exception exception)
+        => exception is RedisException or TimeoutException || Of(exception) != RedisFailureKind.Final;
+}

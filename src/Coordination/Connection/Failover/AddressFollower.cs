@@ -1,0 +1,128 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+using StackExchange.Redis.Configuration;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Follows a failover behind one address, such as the name of a managed service or a Kubernetes Service. Safe for concurrent use.
+/// </summary>
+/// <remarks>
+/// The address leads to the new primary, but open connections can stay on the old one. This class therefore checks the server's role
+/// every two seconds and after a failed command. If the server has become a replica or does not answer, this class closes all
+/// connections. Each client then resolves the name again and reconnects.
+/// </remarks>
+/// <param name="inner">The tunnel that the options had before.</param>
+/// <param name="silence">The time to wait for a reply before the server is considered unavailable.</param>
+/// <param name="logger">The logger.</param>
+internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger) : Tunnel
+{
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
+
+    private readonly HashSet<Socket> _sockets = [];
+    private TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // A client may connect to a replica on purpose. It stays there until it has seen a primary, or one of its commands has failed.
+    private volatile bool _needsPrimary;
+
+    // Some servers do not report their role, or always claim to be the primary. Only a rejected write then shows the demotion.
+    private volatile bool _hasRejectedWrite;
+
+    /// <summary>Checks the server immediately. Call this when a command has failed.</summary>
+    public void Refresh(Exception failure)
+    {
+        if (failure is RedisServerException { Kind: RedisErrorKind.ReadOnly })
+        {
+            _hasRejectedWrite = true;
+        }
+        _needsPrimary = true;
+        Volatile.Read(ref _failed).TrySetResult();
+    }
+
+    /// <summary>Checks the server of a connection until the token is cancelled.</summary>
+    public async Task WatchAsync(IConnectionMultiplexer connection, CancellationToken stopping)
+    {
+        for (string? problem = null; ;)
+        {
+            await Task.Delay(s_pause, stopping).ConfigureAwait(false);
+            if (problem is not null || !connection.IsConnected)
+            {
+                // The rejections so far may have come through connections that are now closed.
+                _hasRejectedWrite = false;
+            }
+            await Task.WhenAny(_failed.Task, Task.Delay(problem is null ? s_interval - s_pause : TimeSpan.Zero, stopping))
+                .ConfigureAwait(false);
+            Volatile.Write(ref _failed, new(TaskCreationOptions.RunContinuationsAsynchronously));
+            if (!connection.IsConnected)
+            {
+                continue;
+            }
+            var before = problem;
+            if ((problem = await FindProblemAsync(connection, stopping).ConfigureAwait(false)) is not null)
+            {
+                logger.Log(problem == before ? LogLevel.Debug : LogLevel.Warning, "The Redis server {Problem}. Connecting again.", problem);
+                ResetAll();
+            }
+        }
+    }
+
+    public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+        => inner?.GetSocketConnectEndpointAsync(endpoint, cancellationToken) ?? new(endpoint);
+
+    public override ValueTask BeforeSocketConnectAsync(
+        EndPoint endPoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken)
+        => inner?.BeforeSocketConnectAsync(endPoint, connectionType, socket, cancellationToken) ?? default;
+
+    public override ValueTask<Stream?> BeforeAuthenticateAsync(
+        EndPoint endpoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken)
+    {
+        lock (_sockets)
+        {
+            _sockets.RemoveWhere(known => known.SafeHandle.IsClosed);
+            _ = socket is not null && _sockets.Add(socket);
+        }
+        return inner?.BeforeAuthenticateAsync(endpoint, connectionType, socket, cancellationToken) ?? default;
+    }
+
+    private async Task<string?> FindProblemAsync(IConnectionMultiplexer connection, CancellationToken stopping)
+    {
+        const string Demoted = "is a replica";
+        // The client reads the role when it connects, and then sends no writes to a replica.
+        if (Array.Find(connection.GetServers(), server => server.IsConnected && !server.IsReplica) is not { } primary)
+        {
+            return _needsPrimary ? Demoted : null;
+        }
+        _needsPrimary = true;
+        try
+        {
+            var reply = primary.ExecuteAsync("INFO", "replication");
+            await ((Task)reply).WaitAsync(silence, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            // If this process was suspended, the reply has arrived, but has not been read yet.
+            var info = await reply.WaitAsync(s_pause, stopping).ConfigureAwait(false);
+            return NodeFields.OfInfo((string)info!).Find("role") == "slave" || _hasRejectedWrite ? Demoted : null;
+        }
+        catch (TimeoutException)
+        {
+            return "does not answer";
+        }
+        catch (Exception e) when (e is RedisCommandException || e.IsRedisError())
+        {
+            // The server has answered with an error, or the client has already noticed that the connection is lost.
+            return null;
+        }
+    }
+
+    private void ResetAll()
+    {
+        List<Socket> open;
+        lock (_sockets)
+        {
+            open = [.. _sockets];
+            _sockets.Clear();
+        }
+        PrimaryRoute.Reset(open);
+    }
+}

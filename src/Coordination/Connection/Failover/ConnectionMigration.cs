@@ -1,0 +1,133 @@
+using System.Diagnostics;
+using System.Net;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds back new commands.
+/// </summary>
+/// <remarks>
+/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all earlier commands have
+/// been answered. Then the sockets are closed, and the clients reconnect to the new primary.
+/// <para>
+/// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a failover, it may be
+/// dead, frozen or unreachable. Commands that it does not answer promptly are abandoned. Otherwise, it could still execute buffered
+/// commands when it resumes after a pause.
+/// </para>
+/// </remarks>
+/// <param name="route">The route that the connections follow.</param>
+/// <param name="planned">true for a planned switchover.</param>
+/// <param name="logger">The logger.</param>
+/// <param name="renew">
+/// true to reconnect even if the node is the same. A client that last saw the node as a replica refuses to send writes to it, and rechecks
+/// its role only once a minute.
+/// </param>
+internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILogger logger, bool renew = false)
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
+    // A running server answers within this time. A frozen one must not delay commands for longer.
+    private static readonly TimeSpan s_lastAnswers = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>Points the route to another node, and moves the connections there in the background.</summary>
+    public static void Begin(PrimaryRoute route, EndPoint former, EndPoint node, bool planned, ILogger logger)
+    {
+        route.Follow(node, planned);
+        try
+        {
+            route.Observer.OnPrimaryChanged(former, node, planned);
+        }
+        finally
+        {
+            // Do this even if the observer throws. Otherwise, the gate would stay closed.
+            _ = new ConnectionMigration(route, planned, logger).RunAsync();
+        }
+    }
+
+    public async Task RunAsync()
+    {
+        try
+        {
+            await Task.WhenAll(route.Attached.Select(DrainAsync)).ConfigureAwait(false);
+            if (renew)
+            {
+                route.CloseAll();
+            }
+            else
+            {
+                route.Fence(dedicated: !planned);
+            }
+            await Task.WhenAll(route.Attached.Select(WaitForNewPrimaryAsync)).ConfigureAwait(false);
+        }
+        finally
+        {
+            // Open the gate even after an error. Some commands may then fail, but none waits forever.
+            route.OpenGate();
+        }
+        if (planned)
+        {
+            // Give the dedicated connections time to receive their last replies.
+            await Task.Delay(s_bound).ConfigureAwait(false);
+            route.Fence(dedicated: true);
+        }
+    }
+
+    /// <summary>Waits until the old primary has answered all commands or the connection is lost.</summary>
+    private async Task DrainAsync(IConnectionMultiplexer connection)
+    {
+        var began = Stopwatch.GetTimestamp();
+        var bound = planned ? s_bound : s_lastAnswers;
+        try
+        {
+            if (!planned && !connection.IsConnected)
+            {
+                // No command is waiting for a reply. The client sends its queued commands after it reconnects.
+                return;
+            }
+            while (bound - Stopwatch.GetElapsedTime(began) is var left && left > TimeSpan.Zero
+                && await IsPrimaryAsync(connection, left).ConfigureAwait(false) && planned)
+            {
+                await Task.Delay(s_look).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e)
+        {
+            // Ignore all errors. For example, the client refuses to send ROLE if the connection string has "$ROLE=".
+            logger.LogDebug(e, "The old primary did not answer all commands.");
+        }
+    }
+
+    /// <summary>Waits until the connection leads to the new primary.</summary>
+    /// <remarks>
+    /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose them, and their
+    /// outcome would be unknown.
+    /// </remarks>
+    private static async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
+    {
+        var began = Stopwatch.GetTimestamp();
+        while (s_bound - Stopwatch.GetElapsedTime(began) is var left && left > TimeSpan.Zero)
+        {
+            try
+            {
+                if (await IsPrimaryAsync(connection, left).ConfigureAwait(false))
+                {
+                    return;
+                }
+            }
+            catch (ObjectDisposedException)
+            {
+                return;
+            }
+            catch (Exception)
+            {
+                // The command was sent on the closed socket, or the client refused to send it.
+            }
+            await Task.Delay(s_look).ConfigureAwait(false);
+        }
+    }
+
+    private static async Task<bool> IsPrimaryAsync(IConnectionMultiplexer connection, TimeSpan bound)
+        => (string?)(await connection.GetDatabase().ExecuteAsync("ROLE").WaitAsync(bound).ConfigureAwait(false))[0] == "master";
+}

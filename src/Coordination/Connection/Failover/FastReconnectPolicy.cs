@@ -1,0 +1,66 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>Lets a client reconnect immediately after the primary has changed, and otherwise every half second.</summary>
+/// <remarks>
+/// The client calls this policy at each heartbeat, even while a connection attempt is in progress. If the policy allows a retry, the
+/// client abandons that attempt. With a shorter interval, no attempt would succeed on a slow network.
+/// <para>
+/// A TLS handshake gets up to 5 seconds, because it can be slow on a busy machine. Also, a client that abandons its first handshake never
+/// reports why later ones fail.
+/// </para>
+/// </remarks>
+internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
+{
+    private static readonly TimeSpan s_handshake = TimeSpan.FromSeconds(5);
+
+    // The precision with which the client measures elapsed time.
+    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(20);
+
+    private readonly PrimaryRoute? _route;
+    private readonly Action<EndPoint, ConnectionType, Socket>? _given;
+    private readonly ConcurrentDictionary<(EndPoint, ConnectionType), (Socket Socket, long Start)> _attempts = new();
+
+    private FastReconnectPolicy(PrimaryRoute? route, Action<EndPoint, ConnectionType, Socket>? given)
+    {
+        _route = route;
+        _given = given;
+    }
+
+    /// <summary>Applies this policy to the options of one connection.</summary>
+    /// <param name="options">The options. If you clone them for another connection, call this method for the clone too.</param>
+    /// <param name="route">The route whose changes trigger a reconnect; null if there is none.</param>
+    public static void Use(ConfigurationOptions options, PrimaryRoute? route)
+    {
+        var given = options.BeforeSocketConnect;
+        var policy = new FastReconnectPolicy(route, given?.Target is FastReconnectPolicy before ? before._given : given);
+        options.ReconnectRetryPolicy = policy;
+        options.BeforeSocketConnect = options.Ssl ? policy.Begin : policy._given;
+    }
+
+    public bool ShouldRetry(long currentRetryCount, int timeElapsedMillisecondsSinceLastRetry)
+    {
+        var elapsed = TimeSpan.FromMilliseconds(timeElapsedMillisecondsSinceLastRetry);
+        return _route is { ChangedAt: > 0 and var changed } && Stopwatch.GetElapsedTime(changed) < elapsed
+            || elapsed >= TimeSpan.FromMilliseconds(500) && (elapsed >= s_handshake || !IsInHandshake(elapsed));
+    }
+
+    /// <summary>
+    /// Returns true if the attempt that started <paramref name="elapsed"/> ago is still in its handshake. The client closes the socket of
+    /// a failed attempt. Later attempts are ignored, because they belong to other connections.
+    /// </summary>
+    private bool IsInHandshake(TimeSpan elapsed)
+        => _attempts.Values.Where(a => Stopwatch.GetElapsedTime(a.Start) <= elapsed + s_tick)
+            .OrderBy(a => a.Start).FirstOrDefault().Socket is { Connected: true };
+
+    private void Begin(EndPoint node, ConnectionType type, Socket socket)
+    {
+        _attempts[(node, type)] = (socket, Stopwatch.GetTimestamp());
+        _given?.Invoke(node, type, socket);
+    }
+}

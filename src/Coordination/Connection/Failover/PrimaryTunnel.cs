@@ -1,0 +1,66 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Sockets;
+using StackExchange.Redis;
+using StackExchange.Redis.Configuration;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named after a Sentinel
+/// service or a shard. It keeps unsent commands and sends them after it reconnects.
+/// </summary>
+internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Tunnel
+{
+    // The client abandons an attempt that takes too long, but does not cancel it. This timeout ends the attempt.
+    private static readonly TimeSpan s_wait = TimeSpan.FromSeconds(1);
+
+    public IPrimarySource Source { get; } = source;
+
+    /// <summary>Gets the tunnel that the options had before. It can map the addresses that Sentinels and nodes report.</summary>
+    public Tunnel? Inner { get; } = inner;
+
+    private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
+
+    /// <summary>
+    /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>, which never changes.
+    /// </summary>
+    public void ApplyTo(ConfigurationOptions options, string name)
+    {
+        var route = Source.Route;
+        options.SslClientAuthenticationOptions = NodeTls.Following(options, () => route.Primary);
+        options.ServiceName = null;
+        options.EndPoints.Clear();
+        options.EndPoints.Add(new DnsEndPoint(name, 6379));
+        // The name does not exist in DNS.
+        options.ResolveDns = false;
+        options.TieBreaker = "";
+        options.Tunnel = this;
+        FastReconnectPolicy.Use(options, route);
+    }
+
+    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    {
+        var node = await Source.PrimaryAsync(s_wait, cancellationToken).ConfigureAwait(false);
+        var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
+        if (address is not null)
+        {
+            _nodes[address] = node;
+        }
+        return address;
+    }
+
+    public override ValueTask BeforeSocketConnectAsync(EndPoint endPoint, ConnectionType connectionType, Socket? socket,
+        CancellationToken cancellationToken)
+        => Inner?.BeforeSocketConnectAsync(endPoint, connectionType, socket, cancellationToken) ?? default;
+
+    public override ValueTask<Stream?> BeforeAuthenticateAsync(EndPoint endpoint, ConnectionType connectionType, Socket? socket,
+        CancellationToken cancellationToken)
+    {
+        if (socket?.RemoteEndPoint is { } address && _nodes.TryGetValue(address, out var node))
+        {
+            Source.Route.Register(socket, node, dedicated: false);
+        }
+        return Inner?.BeforeAuthenticateAsync(endpoint, connectionType, socket, cancellationToken) ?? default;
+    }
+}

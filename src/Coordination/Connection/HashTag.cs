@@ -1,0 +1,36 @@
+using AspireRedis.Coordination.Connection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Reads and adds hash tags. A Redis Cluster stores keys with the same hash tag, such as <c>{orders:3}</c>, in the same slot, so one script
+/// can use them all. The library identifies a partition by its hash tag.
+/// </summary>
+internal static class HashTag
+{
+    /// <summary>The hash tag of the default partition.</summary>
+    public const string Default = "{default}";
+
+    /// <summary>Returns the position of the hash tag as defined by Redis Cluster, or -1 if there is none.</summary>
+    public static int IndexIn(string key)
+    {
+        var open = key.IndexOf('{', StringComparison.Ordinal);
+        return open >= 0 && key.IndexOf('}', open) > open + 1 ? open : -1;
+    }
+
+    /// <summary>Returns the hash tag of a key, with its braces. For a key without one, returns a hash tag for the same slot.</summary>
+    public static string Of(string key)
+        => IndexIn(key) is var open and >= 0 ? key[open..(key.IndexOf('}', open) + 1)]
+        : key.Length > 0 && !key.Contains('}', StringComparison.Ordinal) ? $"{{{key}}}"
+        : OfSlot(KeySlot.Of((RedisKey)key));
+
+    /// <summary>Returns a name that has a hash tag unchanged. Puts any other name into the default partition.</summary>
+    public static string OrDefault(string name)
+        => IndexIn(name) >= 0 ? name
+        // Redis reads the hash tag from the first opening brace.
+        : name.Contains('{', StringComparison.Ordinal) ? $"{Default}:{name}"
+        : $"{name}:{Default}";
+
+    private static string OfSlot(int slot) => $"{{{KeySlot.AnyKey(other => other == slot)}}}";
+}

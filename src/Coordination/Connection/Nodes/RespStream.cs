@@ -1,0 +1,162 @@
+using System.Globalization;
+using System.Text;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Reads and writes the Redis protocol (RESP2). It also counts the bytes that it reads, because replication offsets are measured in bytes.
+/// Each character in a string represents one byte. Not safe for concurrent use.
+/// </summary>
+internal sealed class RespStream(Stream stream) : IAsyncDisposable
+{
+    /// <summary>The maximum nesting depth of arrays. Redis never nests them this deeply, and each level uses stack space.</summary>
+    private const int MaxDepth = 32;
+
+    /// <summary>The maximum line length in bytes. Script errors can be long.</summary>
+    private const int MaxLine = 1 << 20;
+
+    private readonly byte[] _buffer = new byte[16 * 1024];
+    private int _start;
+    private int _end;
+
+    /// <summary>Gets the number of bytes read so far.</summary>
+    public long Position { get; private set; }
+
+    public static Encoding Bytes => Encoding.Latin1;
+
+    /// <summary>Sends commands in a single write. If this process is killed, the server receives either all of them or none.</summary>
+    public async Task WriteAsync(CancellationToken cancellationToken, params object[][] commands)
+    {
+        var request = new StringBuilder();
+        foreach (var command in commands)
+        {
+            var parts = command.Select(p => Convert.ToString(p, CultureInfo.InvariantCulture)!).ToList();
+            request.Append(CultureInfo.InvariantCulture, $"*{parts.Count}\r\n");
+            parts.ForEach(p => request.Append(CultureInfo.InvariantCulture, $"${p.Length}\r\n").Append(p).Append("\r\n"));
+        }
+        await stream.WriteAsync(Bytes.GetBytes(request.ToString()), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads a reply: a string, a number, an array of replies, or null.</summary>
+    /// <exception cref="RedisServerException">The reply is an error.</exception>
+    /// <exception cref="IOException">The data is not a valid reply, or the connection was closed.</exception>
+    public Task<object?> ReadAsync(CancellationToken cancellationToken) => ReadAsync(depth: 0, cancellationToken);
+
+    private async Task<object?> ReadAsync(int depth, CancellationToken cancellationToken)
+    {
+        var line = await ReadLineAsync(cancellationToken).ConfigureAwait(false);
+        while (line[0] == '#')
+        {
+            // Append-only files can contain comment lines, such as timestamps.
+            line = await ReadLineAsync(cancellationToken).ConfigureAwait(false);
+        }
+        var rest = line[1..];
+        switch (line[0])
+        {
+            case '+':
+                return rest;
+            case '-':
+                throw RedisFailure.OfReply(rest);
+            case ':' when long.TryParse(rest, CultureInfo.InvariantCulture, out var number):
+                return number;
+            case '$' when int.TryParse(rest, CultureInfo.InvariantCulture, out var length):
+                return length < 0 ? null : await ReadTextAsync(length, cancellationToken).ConfigureAwait(false);
+            case '*' when depth < MaxDepth && int.TryParse(rest, CultureInfo.InvariantCulture, out var count):
+                return count < 0 ? null : await ReadItemsAsync(count, depth, cancellationToken).ConfigureAwait(false);
+            default:
+                throw new IOException($"Not a Redis reply: {line}");
+        }
+    }
+
+    private async Task<object?[]> ReadItemsAsync(int count, int depth, CancellationToken cancellationToken)
+    {
+        // Do not preallocate the list, because the announced count can be wrong.
+        var items = new List<object?>();
+        RedisServerException? error = null;
+        for (var i = 0; i < count; i++)
+        {
+            try
+            {
+                items.Add(await ReadAsync(depth + 1, cancellationToken).ConfigureAwait(false));
+            }
+            catch (RedisServerException e)
+            {
+                error ??= e;
+            }
+        }
+        return error is null ? [.. items] : throw error;
+    }
+
+    /// <summary>Reads the next non-empty line.</summary>
+    /// <exception cref="IOException">The line is too long, or the connection was closed.</exception>
+    public async Task<string> ReadLineAsync(CancellationToken cancellationToken)
+    {
+        var line = new StringBuilder();
+        while (true)
+        {
+            line.Append((char)await ReadByteAsync(cancellationToken).ConfigureAwait(false));
+            if (line is [.., '\r', '\n'])
+            {
+                line.Length -= 2;
+                if (line.Length > 0)
+                {
+                    return line.ToString();
+                }
+            }
+            else if (line.Length > MaxLine)
+            {
+                throw new IOException("Not a Redis reply: a line is too long.");
+            }
+        }
+    }
+
+    /// <summary>Reads the next available bytes. The returned memory is valid until the next read.</summary>
+    /// <param name="atMost">The maximum number of bytes to read.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public async ValueTask<ReadOnlyMemory<byte>> ReadPartAsync(long atMost, CancellationToken cancellationToken)
+    {
+        if (_start == _end)
+        {
+            await FillAsync(cancellationToken).ConfigureAwait(false);
+        }
+        var part = _buffer.AsMemory(_start, (int)Math.Min(atMost, _end - _start));
+        _start += part.Length;
+        Position += part.Length;
+        return part;
+    }
+
+    public async ValueTask DisposeAsync() => await stream.DisposeAsync().ConfigureAwait(false);
+
+    private async Task<string> ReadTextAsync(int length, CancellationToken cancellationToken)
+    {
+        var text = new StringBuilder();
+        while (text.Length < length)
+        {
+            text.Append(Bytes.GetString((await ReadPartAsync(length - text.Length, cancellationToken).ConfigureAwait(false)).Span));
+        }
+        return await ReadByteAsync(cancellationToken).ConfigureAwait(false) == '\r' && await ReadByteAsync(cancellationToken)
+            .ConfigureAwait(false) == '\n' ? text.ToString()
+            : throw new IOException("Not a Redis reply: a string is longer than its announced length.");
+    }
+
+    private async ValueTask<byte> ReadByteAsync(CancellationToken cancellationToken)
+    {
+        if (_start == _end)
+        {
+            await FillAsync(cancellationToken).ConfigureAwait(false);
+        }
+        Position++;
+        return _buffer[_start++];
+    }
+
+    private async ValueTask FillAsync(CancellationToken cancellationToken)
+    {
+        _start = 0;
+        _end = await stream.ReadAsync(_buffer, cancellationToken).ConfigureAwait(false);
+        if (_end == 0)
+        {
+            throw new EndOfStreamException("The server closed the connection.");
+        }
+    }
+}

@@ -1,0 +1,275 @@
+using System.Globalization;
+using System.Net;
+using System.Security.Authentication;
+using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Primitives;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Parses connection strings, including options that StackExchange.Redis does not support.</summary>
+/// <remarks>
+/// The additional options are <c>topology=cluster</c> and <c>failover=forced</c> for a Redis Cluster, and <c>sslCaFile</c>,
+/// <c>sslCertificateFile</c> and <c>sslKeyFile</c> for TLS. A server can also be a URL: <c>redis://user:password@host:port/database</c>, or
+/// <c>rediss://</c> for TLS.
+/// </remarks>
+public static class RedisConnectionString
+{
+    private const string Topology = "topology";
+    private const string Failover = "failover";
+    private const string CaFile = "sslCaFile";
+    private const string CertificateFile = "sslCertificateFile";
+    private const string KeyFile = "sslKeyFile";
+
+    private const string Separator = "://";
+
+    // NAME is replaced with the name of the connection string in upper case.
+    private const string MapVariable = "NAME_ENDPOINTMAP";
+
+    /// <summary>
+    /// Converts a connection string to StackExchange.Redis options. The options do not include <c>topology</c> and <c>failover</c>.
+    /// </summary>
+    /// <remarks>
+    /// <c>sslCaFile=PATH</c> enables TLS. The PEM file contains the certificate authorities that the client trusts. A server's certificate
+    /// must be valid for the server's address, or for the value of <c>sslHost</c>. Use <c>sslCertificateFile</c> and <c>sslKeyFile</c> if
+    /// the servers require a client certificate. The files are read for each new connection, so you can replace them at any time.
+    /// </remarks>
+    /// <param name="connectionString">The connection string.</param>
+    /// <exception cref="ArgumentException">
+    /// The connection string is invalid, a file cannot be used, or <c>ssl=false</c> is combined with a file.
+    /// </exception>
+    public static ConfigurationOptions Parse(string connectionString)
+    {
+        IsOfCluster(connectionString, out var others, out _);
+        var tls = TakeTls(others, out var rest);
+        var url = TakeUrls(rest, out rest);
+        var options = ConfigurationOptions.Parse(rest);
+        // Without this check, the client would try to resolve the name until a command times out.
+        if (options.EndPoints.Any(e => e is DnsEndPoint name && Uri.CheckHostName(name.Host) == UriHostNameType.Unknown))
+        {
+            throw new ArgumentException(
+                "The connection string has an invalid host name. Use 'host:port', or 'redis://user:password@host:port'.");
+        }
+        if (url is not null)
+        {
+            options.User = url.User ?? options.User;
+            options.Password = url.Password ?? options.Password;
+            options.DefaultDatabase = url.Database ?? options.DefaultDatabase;
+            if (url.IsTls)
+            {
+                options.Ssl = true;
+            }
+        }
+        tls?.Invoke(options);
+        return options;
+    }
+
+    /// <summary>
+    /// Finds a connection string by name: <c>ConnectionStrings:my-redis</c>, or <c>ConnectionStrings:my_redis</c>, because many shells and
+    /// platforms do not allow hyphens in variable names.
+    /// </summary>
+    /// <param name="settings">Returns the configuration value for a key.</param>
+    /// <param name="name">The name of the connection string.</param>
+    /// <param name="map">
+    /// The endpoint map, which an AppHost passes as <c>MY_REDIS_ENDPOINTMAP</c> in addition to the connection string; null if there is
+    /// none.
+    /// </param>
+    /// <returns>The connection string; null if there is none.</returns>
+    /// <exception cref="FormatException">The endpoint map is invalid.</exception>
+    internal static string? Find(Func<string, string?> settings, string name, out EndpointMap? map)
+    {
+        var variable = name.Replace('-', '_');
+        map = settings(MapVariable.Replace("NAME", variable.ToUpperInvariant(), StringComparison.Ordinal)) is { Length: > 0 } text
+            ? EndpointMap.Parse(text) : null;
+        return new[] { name, variable }.Select(key => settings($"ConnectionStrings:{key}"))
+            .FirstOrDefault(found => !string.IsNullOrWhiteSpace(found));
+    }
+
+    /// <summary>Updates the user and password in the options whenever the configuration changes.</summary>
+    /// <param name="configuration">The configuration.</param>
+    /// <param name="find">Returns the current connection string; null if there is none.</param>
+    /// <param name="options">The options to update. New connections use them.</param>
+    internal static void FollowCredentials(IConfiguration configuration, Func<string?> find, ConfigurationOptions options)
+    {
+        // The options may have other credentials than the connection string, for example a token. Keep them until the string changes.
+        var applied = find();
+        ChangeToken.OnChange(configuration.GetReloadToken, () =>
+        {
+            try
+            {
+                if (find() is { Length: > 0 } text && text != applied)
+                {
+                    var current = Parse(text);
+                    (options.User, options.Password, applied) = (current.User, current.Password, text);
+                    (options.SentinelUser, options.SentinelPassword) = (current.SentinelUser, current.SentinelPassword);
+                }
+            }
+            catch (Exception e) when (e is ArgumentException or FormatException)
+            {
+                // The configuration file may have been read while it was being written. Keep the previous password until the next change.
+            }
+        });
+    }
+
+    /// <summary>Replaces each URL in a connection string with its host and port.</summary>
+    /// <returns>The other settings from the URLs; null if the connection string contains no URL.</returns>
+    /// <exception cref="ArgumentException">
+    /// A URL is invalid. The message does not contain the URL, because it may include a password.
+    /// </exception>
+    private static UrlSettings? TakeUrls(string connectionString, out string rest)
+    {
+        UrlSettings? settings = null;
+        var parts = connectionString.Split(',', StringSplitOptions.TrimEntries);
+        for (var i = 0; i < parts.Length; i++)
+        {
+            var scheme = parts[i].Split(Separator)[0];
+            // The separator can also occur in the value of an option.
+            if (scheme.Length == parts[i].Length || scheme.Contains('='))
+            {
+                continue;
+            }
+            if (scheme.ToUpperInvariant() is not ("REDIS" or "REDISS"))
+            {
+                throw new ArgumentException(
+                    "The connection string has a URL with an unsupported scheme. Use 'redis://' or 'rediss://'.");
+            }
+            if (!Uri.TryCreate(parts[i], UriKind.Absolute, out var url) || url.Host.Length == 0)
+            {
+                throw new ArgumentException(
+                    "The URL is invalid. Use 'redis://user:password@host:port/database', with special characters percent-encoded.");
+            }
+            var read = UrlSettings.Read(url);
+            if (settings is not null && settings != read)
+            {
+                throw new ArgumentException(
+                    "All 'redis://' URLs of a connection string must have the same scheme, user, password and database.");
+            }
+            settings = read;
+            parts[i] = string.Create(CultureInfo.InvariantCulture, $"{url.Host}:{(url.Port < 0 ? 6379 : url.Port)}");
+        }
+        rest = string.Join(',', parts);
+        return settings;
+    }
+
+    /// <summary>Removes the certificate files from a connection string.</summary>
+    /// <param name="connectionString">The connection string.</param>
+    /// <param name="rest">The connection string without the files.</param>
+    /// <returns>An action that adds the certificates to the options; null if the connection string contains no files.</returns>
+    /// <exception cref="ArgumentException">A file cannot be used.</exception>
+    private static Action<ConfigurationOptions>? TakeTls(string connectionString, out string rest)
+    {
+        var files = Take(connectionString, [CaFile, CertificateFile, KeyFile], out rest);
+        if (files.Count == 0)
+        {
+            return null;
+        }
+        var tls = new TlsFiles(files.GetValueOrDefault(CaFile), files.GetValueOrDefault(CertificateFile), files.GetValueOrDefault(KeyFile));
+        if (tls is { Key: not null, Certificate: null })
+        {
+            throw new ArgumentException($"'{KeyFile}' requires '{CertificateFile}'.", nameof(connectionString));
+        }
+        try
+        {
+            tls.OptionsFor("localhost");
+        }
+        catch (AuthenticationException e)
+        {
+            throw new ArgumentException(e.Message, nameof(connectionString), e);
+        }
+        return options => Apply(tls, options);
+    }
+
+    private static void Apply(TlsFiles tls, ConfigurationOptions options)
+    {
+        if (options.ToString(includePassword: false).Contains("ssl=False", StringComparison.OrdinalIgnoreCase))
+        {
+            throw new ArgumentException($"'ssl=false' cannot be combined with '{CaFile}' and '{CertificateFile}'.");
+        }
+        options.Ssl = true;
+        options.CertificateValidation += TlsFailure.Verify;
+        var protocols = options.SslProtocols ?? SslProtocols.None;
+        options.SslClientAuthenticationOptions = host =>
+        {
+            var own = tls.OptionsFor(host);
+            own.EnabledSslProtocols = protocols;
+            return own;
+        };
+    }
+
+    /// <inheritdoc cref="IsOfCluster(string, out string, out bool)"/>
+    internal static bool IsOfCluster(string connectionString, out string rest) => IsOfCluster(connectionString, out rest, out _);
+
+    /// <summary>Returns true if a connection string is for a Redis Cluster.</summary>
+    /// <param name="connectionString">The connection string.</param>
+    /// <param name="rest">The connection string without the cluster options.</param>
+    /// <param name="forcesFailover">
+    /// The value for the parameter of the same name in <see cref="RedisDeployment.ConnectClusterAsync"/>.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// The value of <c>topology</c> or <c>failover</c> is not supported, or <c>failover</c> is used without a cluster.
+    /// </exception>
+    internal static bool IsOfCluster(string connectionString, out string rest, out bool forcesFailover)
+    {
+        ArgumentNullException.ThrowIfNull(connectionString);
+        var words = Take(connectionString, [Topology, Failover], out rest);
+        foreach (var (word, value) in words)
+        {
+            var known = word.Equals(Topology, StringComparison.OrdinalIgnoreCase) ? "cluster" : "forced";
+            if (!value.Equals(known, StringComparison.OrdinalIgnoreCase))
+            {
+                throw new ArgumentException(
+                    $"Unsupported value '{value}' for '{word}'. Use '{word.ToLowerInvariant()}={known}', or 'serviceName' for Sentinel.",
+                    nameof(connectionString));
+            }
+        }
+        forcesFailover = words.ContainsKey(Failover);
+        return words.ContainsKey(Topology) || (!forcesFailover ? false
+            : throw new ArgumentException($"'{Failover}=forced' requires '{Topology}=cluster'. Sentinels decide themselves when to fail over.", nameof(connectionString)));
+    }
+
+    /// <summary>Removes the given options from a connection string, and returns them with their values.</summary>
+    private static Dictionary<string, string> Take(string connectionString, string[] words, out string rest)
+    {
+        var taken = new Dictionary<string, string>(StringComparer.OrdinalIgnoreCase);
+        var others = new List<string>();
+        foreach (var part in connectionString.Split(','))
+        {
+            if (part.Split('=', 2, StringSplitOptions.TrimEntries) is [var name, { Length: > 0 } value]
+                && words.Contains(name, StringComparer.OrdinalIgnoreCase))
+            {
+                taken[name] = value;
+            }
+            else
+            {
+                others.Add(part);
+            }
+        }
+        rest = string.Join(',', others);
+        return taken;
+    }
+
+    private sealed record UrlSettings(string? User, string? Password, int? Database, bool IsTls)
+    {
+        public static UrlSettings Read(Uri url)
+        {
+            var login = url.UserInfo.Split(':', 2);
+            var database = url.AbsolutePath.Trim('/');
+            var number = 0;
+            if (url.UserInfo.Length > 0 && login.Length == 1)
+            {
+                // Some clients interpret a single word as the user, others as the password.
+                throw new ArgumentException("The 'redis://' URL has only one word before '@'. Use 'user:password@' or ':password@'.");
+            }
+            if (url.Query.Length > 0 || url.Fragment.Length > 0
+                || (database.Length > 0 && !int.TryParse(database, NumberStyles.None, CultureInfo.InvariantCulture, out number)))
+            {
+                throw new ArgumentException(
+                    "In a URL, only a database number can follow the host. Add options after a comma: 'redis://host:6379,ssl=true'.");
+            }
+            return new(login[0] is { Length: > 0 } user ? Uri.UnescapeDataString(user) : null,
+                login is [_, { Length: > 0 } password] ? Uri.UnescapeDataString(password) : null, database.Length > 0 ? number : null,
+                url.Scheme == "rediss");
+        }
+    }
+}

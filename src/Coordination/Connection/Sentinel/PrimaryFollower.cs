@@ -1,0 +1,540 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using System.Net;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>
+/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new primary after a
+/// failover. Without Sentinels, it does nothing.
+/// </summary>
+/// <remarks>
+/// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because messages can be lost. The
+/// configured addresses are only a starting point: <see cref="SentinelRoster"/> learns the others from the Sentinels' reports.
+/// <para>
+/// The follower switches to another primary if a Sentinel reports it with a newer configuration epoch. Sentinels that were set up again
+/// start with low epochs. Therefore, after ten seconds without a change, the follower also accepts the primary that a majority of the
+/// Sentinels reports. In both cases, the node itself must confirm that it is a primary.
+/// </para>
+/// <para>
+/// A Sentinel can take up to a second to notice that a promotion has succeeded; see
+/// https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/. To react faster, the follower asks the replica for its role
+/// every 10 ms.
+/// </para>
+/// <para>
+/// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could otherwise accept writes
+/// that are lost later.
+/// </para>
+/// Safe for concurrent use. The follower opens no connections until an attached client tries to connect.
+/// </remarks>
+internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
+{
+    /// <summary>The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.</summary>
+    internal const string SwitchoverKey = "redis:switchover";
+
+    private static readonly TimeSpan s_ask = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_probe = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_promotion = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_promotionLook = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_settled = TimeSpan.FromSeconds(10);
+
+    private readonly ILogger<PrimaryFollower> _logger;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly SemaphoreSlim _deciding = new(1);
+    private readonly ConcurrentDictionary<EndPoint, SentinelLink> _links = new();
+    private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
+    private readonly ConcurrentDictionary<EndPoint, long> _announced = new();
+    private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
+    private readonly Lock _lock = new();
+    private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly PromotableReplicas _promotable = new();
+    private readonly SentinelRoster _roster = new();
+    private ConfigurationOptions? _options;
+    private PrimaryTunnel? _tunnel;
+    private string _service = "";
+    private Task? _watching;
+    private volatile string? _refusal;
+    private volatile bool _isStandby;
+    private long _epoch = -1;
+    private long _began;
+
+    public PrimaryFollower(ILogger<PrimaryFollower> logger)
+    {
+        ArgumentNullException.ThrowIfNull(logger);
+        _logger = logger;
+        Route = new PrimaryRoute(new FailoverObserver(logger));
+    }
+
+    /// <summary>Gets the address of the current primary; null without Sentinels, or until they report one.</summary>
+    public EndPoint? Primary => Route.Primary;
+
+    /// <summary>Gets the number of Sentinels that answered within the last three seconds.</summary>
+    public int ReachableSentinels => RecentViews().Count();
+
+    /// <inheritdoc/>
+    public PrimaryRoute Route { get; }
+
+    /// <inheritdoc/>
+    public string? Refusal => Route.Primary is null ? _refusal : null;
+
+    /// <summary>
+    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left unchanged.
+    /// </summary>
+    /// <remarks>
+    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client keeps its unsent
+    /// commands. It sends them to the new primary, unless they time out first.
+    /// </remarks>
+    /// <exception cref="InvalidOperationException">This instance already follows another service.</exception>
+    public void Attach(ConfigurationOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        if (options.Tunnel is PrimaryTunnel || string.IsNullOrEmpty(options.ServiceName))
+        {
+            return;
+        }
+        lock (_lock)
+        {
+            if (_options is null)
+            {
+                _options = options.Clone();
+                _options.ServiceName = null;
+                _service = options.ServiceName;
+                _tunnel = new PrimaryTunnel(this, options.Tunnel);
+            }
+            else if (_service != options.ServiceName)
+            {
+                throw new InvalidOperationException(
+                    $"This instance already follows the service '{_service}', so it cannot follow '{options.ServiceName}'.");
+            }
+        }
+        _tunnel!.ApplyTo(options, options.ServiceName);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_stopping.IsCancellationRequested)
+        {
+            return;
+        }
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        Task? watching;
+        lock (_lock)
+        {
+            watching = _watching;
+        }
+        if (watching is not null)
+        {
+            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+        await Task.WhenAll(_links.Values.Select(l => l.DisposeAsync().AsTask())).ConfigureAwait(false);
+        _stopping.Dispose();
+    }
+
+    /// <inheritdoc/>
+    public async Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
+    {
+        lock (_lock)
+        {
+            ObjectDisposedException.ThrowIf(_stopping.IsCancellationRequested, this);
+            _watching ??= Background.Run(() => WatchAsync(_stopping.Token));
+        }
+        await _known.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
+        return Route.Primary!;
+    }
+
+    /// <inheritdoc/>
+    public PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers)
+        => _promotable.Of(primary, followers, _roster.Majority);
+
+    /// <inheritdoc/>
+    public bool IsCurrent(in PromotableCount count) => _promotable.IsCurrent(count, _roster.Majority);
+
+    /// <summary>Does nothing, because Sentinels announce every change.</summary>
+    public void Refresh()
+    {
+    }
+
+    /// <summary>
+    /// Returns true if at least one Sentinel can start a failover: it can reach a quorum (<c>SENTINEL CKQUORUM</c>) and is not in TILT
+    /// mode. Returns false if all replicas have priority 0, and null if no Sentinel answers within a second.
+    /// </summary>
+    public async Task<bool?> HasQuorumAsync()
+    {
+        if (RecentViews().SelectMany(v => v.Replicas).ToList() is [_, ..] replicas && replicas.TrueForAll(r => r.IsExcluded))
+        {
+            return false;
+        }
+        bool? result = null;
+        await foreach (var answer in Task.WhenEach(_links.Values.Select(l => l.CanFailOverAsync())).ConfigureAwait(false))
+        {
+            if (await answer.ConfigureAwait(false) is { } can)
+            {
+                if (can)
+                {
+                    return true;
+                }
+                result = false;
+            }
+        }
+        return result;
+    }
+
+    /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
+    /// <remarks>
+    /// When a region becomes active, its Sentinels restart with low epochs, and all clients reconnect. A client that last saw the primary
+    /// as a replica would otherwise refuse to send writes to it. When a region stops being active, the dedicated connections are closed,
+    /// which ends blocked reads.
+    /// </remarks>
+    /// <param name="isActive">true if the region becomes active; false if it stops being active.</param>
+    /// <param name="active">The region's primary; null to wait until the Sentinels report it.</param>
+    internal void OnRegionSwitched(bool isActive, EndPoint? active)
+    {
+        lock (_lock)
+        {
+            _epoch = isActive ? -1 : _epoch;
+        }
+        _isStandby = !isActive;
+        if (!isActive)
+        {
+            Route.CloseDedicated();
+        }
+        else if (active is not null && !active.Equals(Route.Primary))
+        {
+            _ = FollowAsync(active);
+        }
+        else if (Route.Primary is { } primary)
+        {
+            _promotable.Reset(primary);
+            Route.Follow(primary, planned: false);
+            _ = new ConnectionMigration(Route, planned: false, _logger, renew: true).RunAsync();
+        }
+    }
+
+    private async Task FollowAsync(EndPoint active)
+    {
+        if (_options is null)
+        {
+            // No client has been attached yet.
+            return;
+        }
+        try
+        {
+            var probe = await NodeProbe.OpenAsync(_options, active, _tunnel!.Inner, s_probe, _stopping.Token)
+                .ConfigureAwait(false);
+            await using var probeScope = probe.ConfigureAwait(false);
+            if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+            {
+                await FollowAsync(active, probe, epoch: null, force: true).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
+        {
+            _logger.LogDebug(e, "Could not query {Node}. The Sentinels' reports will determine the primary.",
+                EndPointCollection.ToString(active));
+        }
+    }
+
+    private async Task WatchAsync(CancellationToken stopping)
+    {
+        _began = Stopwatch.GetTimestamp();
+        using var timer = new PeriodicTimer(s_ask);
+        do
+        {
+            try
+            {
+                // Query the Sentinels in parallel, so that a frozen one does not delay the others.
+                var nodes = _options!.EndPoints.Concat(_roster.Unreachable).Concat(_announced.Keys).Union(_links.Keys);
+                await Task.WhenAll(nodes.Select(async sentinel =>
+                {
+                    if (!_links.TryGetValue(sentinel, out var link))
+                    {
+                        link = await SentinelLink.OpenAsync(_options, sentinel, _service, _tunnel!.Inner, OnSentinelMessage)
+                            .ConfigureAwait(false);
+                        _links[sentinel] = link;
+                        _logger.LogDebug("Connected to Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
+                    }
+                    await RefreshAsync(link, stopping).ConfigureAwait(false);
+                })).ConfigureAwait(false);
+                await RemoveStaleSentinelsAsync().ConfigureAwait(false);
+            }
+            catch (Exception e) when (!stopping.IsCancellationRequested)
+            {
+                _logger.LogDebug(e, "Could not query the Sentinels. This will be retried.");
+            }
+        }
+        while (await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false));
+    }
+
+    private async Task RemoveStaleSentinelsAsync()
+    {
+        foreach (var id in _roster.Refresh([.. RecentAnswers()], Stopwatch.GetElapsedTime(_began)))
+        {
+            _promotable.RemoveSentinel(id);
+            _logger.LogInformation(
+                "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. It is no longer counted.", id);
+        }
+        foreach (var (node, _) in _announced.Where(a => Stopwatch.GetElapsedTime(a.Value) > SentinelRoster.AbsenceTimeout).ToList())
+        {
+            _announced.TryRemove(node, out _);
+        }
+        foreach (var node in _links.Keys.Except(_options!.EndPoints).Except(_announced.Keys).Where(n => !_roster.IsKnown(n)).ToList())
+        {
+            if (_links.TryRemove(node, out var link))
+            {
+                await link.DisposeAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    private void OnSentinelMessage(SentinelLink link, string channel, string message)
+    {
+        var words = message.Split(' ');
+        // A message has one of these formats: "master NAME ip port", "slave id ip port @ NAME ip port", "NAME old-ip old-port new-ip
+        // new-port".
+        var at = Array.IndexOf(words, "@");
+        var about = channel == "+switch-master" ? words[0] : at >= 0 && at + 1 < words.Length ? words[at + 1] : words.Length > 1 ? words[1]
+            : "";
+        if (about != _service)
+        {
+            return;
+        }
+        if (words[0] == "master" || channel is "+switch-master" or "+promoted-slave" or "+selected-slave")
+        {
+            Route.Observer.OnSentinelMessage(link.Node, channel);
+        }
+        switch (channel)
+        {
+            case "+selected-slave" or "+failover-state-wait-promotion" when words.Length > 3:
+                if (NodeAddress.Parse(words[2], words[3]) is { } candidate)
+                {
+                    _ = WatchPromotionAsync(candidate);
+                }
+                break;
+            case "+sentinel" when words.Length > 3:
+                // Store the address now. The Sentinel that announced it may be unavailable at the next poll.
+                if (NodeAddress.Parse(words[2], words[3]) is { } other)
+                {
+                    _announced[other] = Stopwatch.GetTimestamp();
+                }
+                break;
+            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the next poll.
+            case "+slave":
+            case "-sdown" when words[0] == "slave":
+            // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
+            case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
+                _ = RefreshAsync(link, _stopping.Token);
+                break;
+        }
+    }
+
+    /// <summary>Polls the role of a replica that is being promoted, and follows the replica once it is a primary.</summary>
+    private async Task WatchPromotionAsync(EndPoint candidate)
+    {
+        if (!_watchedPromotions.TryAdd(candidate, true))
+        {
+            return;
+        }
+        var began = Stopwatch.GetTimestamp();
+        NodeProbe? probe = null;
+        try
+        {
+            while (Stopwatch.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary) && !_stopping.IsCancellationRequested)
+            {
+                try
+                {
+                    probe ??= await NodeProbe.OpenAsync(_options!, candidate, _tunnel!.Inner, s_probe, _stopping.Token)
+                        .ConfigureAwait(false);
+                    if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+                    {
+                        await FollowAsync(candidate, probe, epoch: null, force: false).ConfigureAwait(false);
+                        return;
+                    }
+                }
+                catch (Exception e) when (e.IsRedisError())
+                {
+                    // A replica closes all connections when it is promoted. The next attempt reconnects.
+                }
+                await Task.Delay(s_promotionLook, _stopping.Token).ConfigureAwait(false);
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            // The follower is being disposed.
+        }
+        finally
+        {
+            _watchedPromotions.TryRemove(candidate, out _);
+            if (probe is not null)
+            {
+                await probe.DisposeAsync().ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async Task RefreshAsync(SentinelLink link, CancellationToken stopping)
+    {
+        if (await link.RefreshAsync().ConfigureAwait(false) is { } view && !stopping.IsCancellationRequested)
+        {
+            _refusedBy.TryRemove(link.Node, out _);
+            _promotable.Apply(view);
+            await FollowIfNewerAsync(view).ConfigureAwait(false);
+        }
+        else if (link.Refusal is { } refusal)
+        {
+            ReportRefusal(link.Node, refusal);
+        }
+        else
+        {
+            _ = FindTlsMismatchAsync(link.Node);
+        }
+    }
+
+    /// <summary>
+    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
+    /// is known, the check is unnecessary, because a TLS connection has succeeded.
+    /// </summary>
+    private async Task FindTlsMismatchAsync(EndPoint node)
+    {
+        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
+        if (Route.Primary is null && await NodeConnection.DiagnoseAsync(_options!, node, _stopping.Token)
+            .ConfigureAwait(false) is TlsMismatchException mismatch
+            && Route.Primary is null)
+        {
+            ReportRefusal(node, mismatch);
+        }
+    }
+
+    /// <summary>Logs a node's error only if it has changed, because every poll fails with the same error.</summary>
+    private void ReportRefusal(EndPoint node, Exception refusal)
+    {
+        var text = refusal is RedisServerException ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'" : refusal.Message;
+        if (PermissionDenied.Is(refusal))
+        {
+            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, see docs/security.md";
+        }
+        _refusal = text;
+        var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;
+        _refusedBy[node] = text;
+        if (isNew)
+        {
+            // This error is expected in a standby region, because its Sentinels monitor no primary.
+            _logger.Log(_isStandby ? LogLevel.Debug : LogLevel.Error, "Could not determine the primary: {Refusal}.", text);
+        }
+    }
+
+    private async Task FollowIfNewerAsync(SentinelView view)
+    {
+        if (view.Primary.Equals(Route.Primary))
+        {
+            lock (_lock)
+            {
+                _epoch = Math.Max(_epoch, view.Epoch);
+            }
+            return;
+        }
+        if (!ShouldFollow(view, out var force))
+        {
+            return;
+        }
+        try
+        {
+            var probe = await NodeProbe.OpenAsync(_options!, view.Primary, _tunnel!.Inner, s_probe, _stopping.Token)
+                .ConfigureAwait(false);
+            await using var probeScope = probe.ConfigureAwait(false);
+            if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+            {
+                await FollowAsync(view.Primary, probe, view.Epoch, force).ConfigureAwait(false);
+            }
+        }
+        catch (Exception e) when (e is OperationCanceledException || e.IsRedisError())
+        {
+            // The node is not a primary yet, or it is unavailable. The next poll checks it again.
+            if (e is RedisServerException && RedisFailure.Of(e) == RedisFailureKind.Final)
+            {
+                ReportRefusal(view.Primary, e);
+            }
+            else
+            {
+                _ = FindTlsMismatchAsync(view.Primary);
+            }
+            _logger.LogDebug(e, "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
+                EndPointCollection.ToString(view.Primary));
+        }
+    }
+
+    /// <summary>Returns true if the follower should switch to the primary that a Sentinel reports.</summary>
+    /// <param name="view">The Sentinel's report.</param>
+    /// <param name="force">true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.</param>
+    private bool ShouldFollow(SentinelView view, out bool force)
+    {
+        force = false;
+        var views = RecentViews().ToList();
+        lock (_lock)
+        {
+            if (Route.Primary is null)
+            {
+                // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and has outdated data.
+                return (views.Count > _options!.EndPoints.Count / 2 || Stopwatch.GetElapsedTime(_began) > s_ask)
+                    && view.Epoch >= views.Max(v => v.Epoch);
+            }
+            if (view.Epoch > _epoch)
+            {
+                return true;
+            }
+            return force = Stopwatch.GetElapsedTime(Math.Max(Route.ChangedAt, _began)) > s_settled
+                && views.Count(v => v.Primary.Equals(view.Primary)) >= _roster.Majority;
+        }
+    }
+
+    private IEnumerable<SentinelView> RecentViews() => RecentAnswers().Select(a => a.View).DistinctBy(v => v.Id);
+
+    private IEnumerable<(EndPoint At, SentinelView View)> RecentAnswers()
+        => _links.Values.Select(l => (l.Node, l.View)).Where(l => l.View is { } view && Stopwatch.GetElapsedTime(view.At) < 3 * s_ask)
+        .Select(l => (l.Node, l.View!));
+
+    /// <summary>Switches to another primary.</summary>
+    /// <param name="node">The node, which has confirmed that it is a primary.</param>
+    /// <param name="probe">A connection to the node.</param>
+    /// <param name="epoch">The configuration epoch; null if the node was just promoted and its epoch is not known yet.</param>
+    /// <param name="force">true to switch even if the epoch is not newer.</param>
+    private async Task FollowAsync(EndPoint node, NodeProbe probe, long? epoch, bool force)
+    {
+        await _deciding.WaitAsync(_stopping.Token).ConfigureAwait(false);
+        try
+        {
+            var former = Route.Primary;
+            lock (_lock)
+            {
+                if (node.Equals(former))
+                {
+                    _epoch = Math.Max(_epoch, epoch ?? -1);
+                    return;
+                }
+                if (epoch <= _epoch && !force)
+                {
+                    return;
+                }
+                _epoch = epoch ?? _epoch;
+            }
+            if (former is null)
+            {
+                Route.Follow(node, planned: false);
+                FailoverMetrics.Begin();
+                _known.TrySetResult();
+                _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
+                return;
+            }
+            var planned = ((string?)await probe.Database.StringGetAsync(SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
+                == EndPointCollection.ToString(former);
+            _promotable.Reset(node);
+            ConnectionMigration.Begin(Route, former, node, planned, _logger);
+        }
+        finally
+        {
+            _deciding.Release();
+        }
+    }
+}
