@@ -49,6 +49,11 @@ public sealed partial class SourceTreeTests
         => AssertNone(Find([".cs"], line => Starter().IsMatch(line) && !line.Contains("Background.Start(", StringComparison.Ordinal))
             .Where(place => PackageOfApplications().IsMatch(place) && !place.Contains("/Background.cs:", StringComparison.Ordinal)));
 
+    [Fact]
+    public void Packages_do_not_change_the_thread_pool_of_their_host()
+        => AssertNone(Find([".cs"], line => line.Contains("ThreadPool.Set", StringComparison.Ordinal))
+            .Where(place => PackageOfApplications().IsMatch(place)));
+
     private static IEnumerable<string> Find(string[] extensions, Func<string, bool> isWrong)
     {
         var files = SourceTree.Files(extensions).ToList();
@@ -69,7 +74,7 @@ public sealed partial class SourceTreeTests
     [GeneratedRegex(@"\bTask\.Run\(|\bnew (Thread|Timer)\(|\.CreateTimer\(|\bConnectionMultiplexer\.Connect(Async)?\(")]
     private static partial Regex Starter();
 
-    [GeneratedRegex("^src/(Client|Coordination|Regions)/")]
+    [GeneratedRegex("^src/(AspNetCore|Coordination|Regions)/")]
     private static partial Regex PackageOfApplications();
 
     [GeneratedRegex(@"\b(TO[D]O|FIX[M]E|X[X]X)\b")]

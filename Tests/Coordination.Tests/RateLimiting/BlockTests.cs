@@ -32,7 +32,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
         for (var i = 0; i < 200; i++)
         {
-            using var lease = i % 2 == 0 ? limiter.AttemptAcquire() : await limiter.AcquireAsync();
+            using var lease = await limiter.AcquireAsync();
             Assert.True(lease.IsAcquired);
         }
         // Four blocks are enough. On a slow machine, more blocks may be needed, because unused permits are returned after a while.

@@ -1,6 +1,7 @@
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.RateLimiting;
@@ -156,37 +157,23 @@ public sealed class TimedLimitTests(RedisFixture redis) : IClassFixture<RedisFix
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task AttemptAcquire_decides_and_its_refusal_saves_AcquireAsync_a_round_trip(TimedRateLimit limit)
+    public async Task AttemptAcquire_takes_nothing_and_a_flood_of_refusals_hardly_reaches_Redis(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var limiter = client.Limiters.Create(limit.Patient(), "attempt");
-        using var first = limiter.AttemptAcquire(5);
-        Assert.True(first.IsAcquired);
+        // The clock stands still, so that the limiter keeps its first refusal.
+        await using var limiters = new RedisRateLimiters(client.Deployment, new FakeTimeProvider());
+        await using var limiter = limiters.Create(limit, "attempt");
+        Assert.False(limiter.AttemptAcquire(5).IsAcquired);
+        Assert.True((await limiter.AcquireAsync(5)).IsAcquired);
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
         for (var i = 0; i < 20; i++)
         {
-            using var attempt = limiter.AttemptAcquire();
             using var refused = await limiter.AcquireAsync();
-            Assert.False(attempt.IsAcquired || refused.IsAcquired);
+            Assert.False(refused.IsAcquired);
             Assert.True(refused.TryGetMetadata(MetadataName.RetryAfter, out _));
         }
-        // AcquireAsync must reuse the rejection from AttemptAcquire. Otherwise, each of the 20 rounds would need two calls.
-        Assert.InRange(await client.CallsAsync("evalsha"), 0, 30);
+        Assert.Equal(1, await client.CallsAsync("evalsha"));
         Assert.Equal(20, limiter.GetStatistics()!.TotalFailedLeases);
-    }
-
-    [Fact]
-    public async Task Redis_decides_although_150_callers_block_their_threads()
-    {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var limit = new FixedWindowLimit { Policy = "blocked", PermitLimit = 1000, Window = TimeSpan.FromMinutes(5) }.Patient();
-        await using var limiter = client.Limiters.Create(limit, "x");
-        var leases = await Task.WhenAll(Enumerable.Range(0, 150).Select(_ => Task.Run(() => limiter.AttemptAcquire())));
-        // The other leases have no status, because they were rejected without a decision. If they had waited, they would have exhausted the
-        // thread pool.
-        var decided = leases.Where(lease => lease.TryGetMetadata(RateLimitMetadata.Status, out _)).ToList();
-        Assert.NotEmpty(decided);
-        Assert.All(decided, lease => Assert.Equal(RateLimitSource.Redis, Status(lease).Source));
     }
 
     [Fact]

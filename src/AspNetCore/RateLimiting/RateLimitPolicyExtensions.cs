@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Threading.RateLimiting;
+using AspireRedis.AspNetCore.RateLimiting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
@@ -25,6 +26,7 @@ public static class RateLimitPolicyExtensions
     /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after <c>UseAuthentication</c>. The application
     /// fails to start if a section lacks a required setting, or if an endpoint requires a policy that does not exist. To disable all
     /// limits, set <c>RateLimits:Enabled</c> to false.
+    /// <para>This method also keeps a limiter of .NET in <c>GlobalLimiter</c> from counting a request twice.</para>
     /// </remarks>
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
     /// <param name="builder">The host builder.</param>
@@ -48,6 +50,8 @@ public static class RateLimitPolicyExtensions
                     => isEnabled ? limiters.Partition(limit, CallerOf(context)) : RateLimitPartition.GetNoLimiter(""));
             });
         }
+        builder.Services.PostConfigure<RateLimiterOptions>(options
+            => options.GlobalLimiter = options.GlobalLimiter is { } global ? new AsyncOnlyLimiter(global) : null);
         builder.Services.AddTransient<IStartupFilter, PolicyCheck>();
         return builder;
     }

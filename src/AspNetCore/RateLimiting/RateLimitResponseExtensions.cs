@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Threading.RateLimiting;
+using AspireRedis.AspNetCore.RateLimiting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.HttpResults;
 using Microsoft.Extensions.Primitives;
@@ -19,8 +20,8 @@ public static class RateLimitResponseExtensions
     public const string TemporaryReducedCapacity = "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
 
     /// <summary>
-    /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy are replaced, because
-    /// ASP.NET Core may query a limiter twice for one request. Does nothing if the lease comes from another library's limiter.
+    /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy are replaced.
+    /// Does nothing if the lease comes from another library's limiter.
     /// </summary>
     /// <remarks>
     /// In the header, <c>r</c> is the number of remaining requests, and <c>t</c> is a time in seconds. A client that distributes its
@@ -85,7 +86,7 @@ public static class RateLimitResponseExtensions
     public static PartitionedRateLimiter<HttpContext> WithResponseFields(this PartitionedRateLimiter<HttpContext> limiter)
     {
         ArgumentNullException.ThrowIfNull(limiter);
-        return new AnnouncingLimiter(limiter);
+        return new AsyncOnlyLimiter(limiter, static (context, lease) => context.Response.AddRateLimit(lease));
     }
 
     private static long? RetryAfter(RateLimitLease lease)
@@ -103,39 +104,6 @@ public static class RateLimitResponseExtensions
                 httpContext.Response.Headers.RetryAfter = seconds.ToString(CultureInfo.InvariantCulture);
             }
             return problem.ExecuteAsync(httpContext);
-        }
-    }
-
-    private sealed class AnnouncingLimiter(PartitionedRateLimiter<HttpContext> inner) : PartitionedRateLimiter<HttpContext>
-    {
-        public override RateLimiterStatistics? GetStatistics(HttpContext resource) => inner.GetStatistics(resource);
-
-        protected override RateLimitLease AttemptAcquireCore(HttpContext resource, int permitCount)
-            => Announced(resource, inner.AttemptAcquire(resource, permitCount));
-
-        protected override async ValueTask<RateLimitLease> AcquireAsyncCore(
-            HttpContext resource, int permitCount, CancellationToken cancellationToken)
-            => Announced(resource, await inner.AcquireAsync(resource, permitCount, cancellationToken).ConfigureAwait(false));
-
-        protected override void Dispose(bool disposing)
-        {
-            if (disposing)
-            {
-                inner.Dispose();
-            }
-            base.Dispose(disposing);
-        }
-
-        protected override async ValueTask DisposeAsyncCore()
-        {
-            await inner.DisposeAsync().ConfigureAwait(false);
-            await base.DisposeAsyncCore().ConfigureAwait(false);
-        }
-
-        private static RateLimitLease Announced(HttpContext context, RateLimitLease lease)
-        {
-            context.Response.AddRateLimit(lease);
-            return lease;
         }
     }
 }

@@ -12,10 +12,8 @@ namespace AspireRedis.Coordination;
 /// call Redis again for half a second. A cancelled or timed-out call may use up permits, but it never lets callers exceed the limit.
 /// </para>
 /// <para>
-/// <c>AttemptAcquire</c> blocks a thread until Redis replies. The ASP.NET Core middleware calls it for each request, and calls
-/// <c>AcquireAsync</c> only after a rejection. Processing the replies needs thread pool threads too. The first call to
-/// <c>AttemptAcquire</c> therefore raises the pool's minimum number of threads by 200, unless the application has configured this minimum.
-/// Set <see cref="TimedRateLimit.BlockSize"/> to avoid most of these blocking calls.
+/// Call <c>AcquireAsync</c>. <c>AttemptAcquire</c> always fails and takes no permit, because it could only ask Redis by blocking a thread.
+/// The ASP.NET Core middleware calls both methods, one after the other.
 /// </para>
 /// <para>
 /// A failover can lose Redis's record of the most recent permits. In the worst case, callers can then use the whole limit a second time.

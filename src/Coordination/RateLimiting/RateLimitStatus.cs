@@ -31,9 +31,6 @@ public enum RateLimitSource
 /// </summary>
 public static class RateLimitMetadata
 {
-    /// <summary>
-    /// Gets the metadata name of the <see cref="RateLimitStatus"/>. A lease has no status if <c>AttemptAcquire</c> did not call Redis,
-    /// because too many threads were already waiting for replies.
-    /// </summary>
+    /// <summary>Gets the metadata name of the <see cref="RateLimitStatus"/>. Each lease from <c>AcquireAsync</c> has a status.</summary>
     public static MetadataName<RateLimitStatus> Status { get; } = new("REDIS_RATE_LIMIT_STATUS");
 }

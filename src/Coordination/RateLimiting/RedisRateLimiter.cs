@@ -1,5 +1,4 @@
 using System.Threading.RateLimiting;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -13,7 +12,6 @@ internal abstract class RedisRateLimiter : RateLimiter
     private readonly Func<RedisAvailability> _availabilityOf;
     private readonly LocalLimits _locals;
     private readonly RateLimitMetrics _metrics;
-    private readonly RateLimitLease _notAttempted;
     private long _lastUse;
     private long _remaining;
     private long _succeeded;
@@ -28,7 +26,6 @@ internal abstract class RedisRateLimiter : RateLimiter
         TimeProvider clock)
     {
         (_limit, Key, _availabilityOf, _locals, _metrics, Clock) = (limit, key, availabilityOf, locals, metrics, clock);
-        _notAttempted = new Lease(limit, null, null);
         _lastUse = clock.GetTimestamp();
         _remaining = limit.MaxPermits;
     }
@@ -56,28 +53,13 @@ internal abstract class RedisRateLimiter : RateLimiter
     };
 
     /// <summary>
-    /// Blocks the thread until Redis replies. If this method always failed instead, ASP.NET Core would call <c>AcquireAsync</c> on all
-    /// limiters of the request. The built-in .NET limiters would then count the request twice.
+    /// Always fails, because a synchronous method could only ask Redis by blocking a thread. ASP.NET Core then calls <c>AcquireAsync</c>.
     /// </summary>
     protected sealed override RateLimitLease AttemptAcquireCore(int permitCount)
     {
         Check(permitCount);
-        if (!BlockedThreads.TryEnter())
-        {
-            return _notAttempted;
-        }
-        try
-        {
-            return AcquireAsync(permitCount, mayWait: false, CancellationToken.None).AsTask().GetAwaiter().GetResult();
-        }
-        finally
-        {
-            BlockedThreads.Leave();
-        }
+        return UndecidedLease.Instance;
     }
-
-    protected sealed override ValueTask<RateLimitLease> AcquireAsyncCore(int permitCount, CancellationToken cancellationToken)
-        => AcquireAsync(permitCount, mayWait: true, cancellationToken);
 
     protected override void Dispose(bool disposing)
     {
@@ -164,7 +146,7 @@ internal abstract class RedisRateLimiter : RateLimiter
         }
     }
 
-    private async ValueTask<RateLimitLease> AcquireAsync(int permitCount, bool mayWait, CancellationToken cancellationToken)
+    protected sealed override async ValueTask<RateLimitLease> AcquireAsyncCore(int permitCount, CancellationToken cancellationToken)
     {
         Check(permitCount);
         var start = Clock.GetTimestamp();
@@ -172,15 +154,10 @@ internal abstract class RedisRateLimiter : RateLimiter
         Action? release = null;
         try
         {
-            var decision = await DecideOrWaitAsync(permitCount, mayWait, cancellationToken).ConfigureAwait(false);
+            var decision = await DecideOrWaitAsync(permitCount, cancellationToken).ConfigureAwait(false);
             Volatile.Write(ref _remaining, decision.Remaining);
-            // After a failed AttemptAcquire, ASP.NET Core calls AcquireAsync. Only AcquireAsync counts rejections, so that each is counted
-            // once.
-            if (decision.IsPermitted || mayWait)
-            {
-                Interlocked.Increment(ref decision.IsPermitted ? ref _succeeded : ref _failed);
-                _metrics.Decided(decision.IsPermitted, decision.Source, Clock.GetElapsedTime(start));
-            }
+            Interlocked.Increment(ref decision.IsPermitted ? ref _succeeded : ref _failed);
+            _metrics.Decided(decision.IsPermitted, decision.Source, Clock.GetElapsedTime(start));
             release = decision.Release;
             return new Lease(_limit, decision, release is null ? null : () => { release(); Leave(); });
         }
@@ -193,7 +170,7 @@ internal abstract class RedisRateLimiter : RateLimiter
         }
     }
 
-    private async ValueTask<RateLimitDecision> DecideOrWaitAsync(int permits, bool mayWait, CancellationToken cancellationToken)
+    private async ValueTask<RateLimitDecision> DecideOrWaitAsync(int permits, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
         var number = Interlocked.Increment(ref _arrivals);
@@ -205,10 +182,6 @@ internal abstract class RedisRateLimiter : RateLimiter
             {
                 return decision;
             }
-        }
-        if (!mayWait)
-        {
-            return decision;
         }
         var waiter = new PermitWaiter(number, permits);
         lock (Gate)
@@ -274,27 +247,20 @@ internal abstract class RedisRateLimiter : RateLimiter
         return _locals.Decide(Key, _limit, permits);
     }
 
-    /// <summary>
-    /// The lease that a caller receives. The decision is null if <see cref="BlockedThreads"/> prevented the call to Redis.
-    /// </summary>
-    private sealed class Lease(RedisRateLimit limit, RateLimitDecision? decision, Action? onDispose) : RateLimitLease
+    private sealed class Lease(RedisRateLimit limit, RateLimitDecision decision, Action? onDispose) : RateLimitLease
     {
         private Action? _onDispose = onDispose;
 
-        public override bool IsAcquired => decision is { IsPermitted: true };
+        public override bool IsAcquired => decision.IsPermitted;
 
         public override IEnumerable<string> MetadataNames
             => new[] { RateLimitMetadata.Status.Name, MetadataName.RetryAfter.Name }.Where(name => TryGetMetadata(name, out _));
 
         public override bool TryGetMetadata(string metadataName, out object? metadata)
         {
-            metadata = null;
-            if (decision is { } made)
-            {
-                metadata = metadataName == RateLimitMetadata.Status.Name ? StatusAfter(made)
-                    : metadataName == MetadataName.RetryAfter.Name && !made.IsPermitted ? made.RetryAfter
-                    : null;
-            }
+            metadata = metadataName == RateLimitMetadata.Status.Name ? Status
+                : metadataName == MetadataName.RetryAfter.Name && !decision.IsPermitted ? decision.RetryAfter
+                : null;
             return metadata is not null;
         }
 
@@ -304,93 +270,8 @@ internal abstract class RedisRateLimiter : RateLimiter
             base.Dispose(disposing);
         }
 
-        private RateLimitStatus StatusAfter(RateLimitDecision made)
-            => new(limit.Policy, made.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits, limit.Span,
-                made.Remaining, made.Reset, made.Source);
+        private RateLimitStatus Status
+            => new(limit.Policy, decision.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits, limit.Span,
+                decision.Remaining, decision.Reset, decision.Source);
     }
-}
-
-/// <summary>
-/// Limits the number of threads that block while they wait for Redis. Processing the replies needs threads from the same pool, which grows
-/// slowly. If all threads were blocked, calls would time out before their replies are processed.
-/// </summary>
-internal static class BlockedThreads
-{
-    private static readonly int s_max = AddThreads();
-
-    private static int s_count;
-
-    /// <summary>Returns whether another thread may block. If true, the caller must call <see cref="Leave"/> afterwards.</summary>
-    public static bool TryEnter()
-    {
-        if (Interlocked.Increment(ref s_count) <= s_max)
-        {
-            return true;
-        }
-        Leave();
-        return false;
-    }
-
-    public static void Leave() => Interlocked.Decrement(ref s_count);
-
-    /// <summary>
-    /// Raises the pool's minimum number of threads. Returns how many threads may block, so that one thread per processor stays free.
-    /// </summary>
-    private static int AddThreads()
-    {
-        ThreadPool.GetMinThreads(out var workers, out var completions);
-        ThreadPool.SetMinThreads(workers + 200, completions);
-        // If the application has configured a minimum, SetMinThreads does not change it.
-        ThreadPool.GetMinThreads(out workers, out _);
-        return Math.Max(1, workers - Environment.ProcessorCount);
-    }
-}
-
-/// <summary>A caller that is waiting for permits.</summary>
-/// <param name="number">The caller's number in the order of arrival.</param>
-/// <param name="permits">The number of permits that the caller has requested.</param>
-internal sealed class PermitWaiter(long number, int permits)
-{
-    // Asynchronous, so that the thread that sets the decision does not run the caller's code.
-    private readonly TaskCompletionSource<RateLimitDecision> _decision = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    public long Number => number;
-
-    public int Permits => permits;
-
-    public Task<RateLimitDecision> Decision => _decision.Task;
-
-    public bool TryDecide(RateLimitDecision decision) => _decision.TrySetResult(decision);
-
-    public bool TryCancel(CancellationToken cancellationToken) => _decision.TrySetCanceled(cancellationToken);
-}
-
-internal readonly record struct RateLimitDecision
-{
-    public bool IsPermitted { get; init; }
-
-    /// <summary>
-    /// Gets a value indicating whether the permits are reserved for this caller and become available after <see cref="RetryAfter"/>.
-    /// </summary>
-    public bool IsReserved { get; init; }
-
-    public long Remaining { get; init; }
-
-    /// <summary>Gets the time until the permits may be available; null if unknown.</summary>
-    public TimeSpan? RetryAfter { get; init; }
-
-    public TimeSpan? Reset { get; init; }
-
-    public RateLimitSource Source { get; init; }
-
-    /// <summary>Gets the number of permits that the script has taken for later callers.</summary>
-    public int ExtraPermits { get; init; }
-
-    /// <summary>Gets the ticket that the script requires to return unused permits.</summary>
-    public RedisValue Ticket { get; init; }
-
-    /// <summary>
-    /// Gets the action that returns the permits when the caller disposes its lease; null if the limit replenishes permits over time.
-    /// </summary>
-    public Action? Release { get; init; }
 }

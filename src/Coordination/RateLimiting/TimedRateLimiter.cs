@@ -19,8 +19,8 @@ internal sealed class TimedRateLimiter(
 
     private static readonly TimeSpan s_blockLifetime = TimeSpan.FromSeconds(1);
 
-    // After a rejection, ASP.NET Core immediately calls the limiter again, and gets the same result without a call to Redis. If results
-    // were reused for longer, callers would miss permits that others have returned in the meantime.
+    // A caller that floods the service is rejected without a call to Redis. If rejections were reused for longer, callers would miss
+    // permits that others have returned in the meantime.
     private static readonly TimeSpan s_refusalLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly RedisKey[] _keys = [key];

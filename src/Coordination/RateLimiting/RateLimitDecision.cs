@@ -1,0 +1,33 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+internal readonly record struct RateLimitDecision
+{
+    public bool IsPermitted { get; init; }
+
+    /// <summary>
+    /// Gets a value indicating whether the permits are reserved for this caller and become available after <see cref="RetryAfter"/>.
+    /// </summary>
+    public bool IsReserved { get; init; }
+
+    public long Remaining { get; init; }
+
+    /// <summary>Gets the time until the permits may be available; null if unknown.</summary>
+    public TimeSpan? RetryAfter { get; init; }
+
+    public TimeSpan? Reset { get; init; }
+
+    public RateLimitSource Source { get; init; }
+
+    /// <summary>Gets the number of permits that the script has taken for later callers.</summary>
+    public int ExtraPermits { get; init; }
+
+    /// <summary>Gets the ticket that the script requires to return unused permits.</summary>
+    public RedisValue Ticket { get; init; }
+
+    /// <summary>
+    /// Gets the action that returns the permits when the caller disposes its lease; null if the limit replenishes permits over time.
+    /// </summary>
+    public Action? Release { get; init; }
+}
