@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Net;
 using System.Text.Json;
 using AspireRedis.Contracts;
-using AspireRedis.Orders.Placing;
 using Microsoft.AspNetCore.Mvc;
 
 namespace AspireRedis.Orders;
@@ -17,11 +16,8 @@ internal sealed class InventoryClient(IHttpClientFactory clients)
 
     /// <summary>Reserves either all items or none.</summary>
     /// <returns>The reservation, or the reason why Inventory.Api rejected the request.</returns>
-    public async Task<(Reservation? Reservation, ProblemDetails? Refusal)> ReserveAsync(
-        string orderId, IEnumerable<PlaceOrderLine> lines, string holder)
+    public async Task<(Reservation? Reservation, ProblemDetails? Refusal)> ReserveAsync(string orderId, ReservationRequest request)
     {
-        var request = new ReservationRequest(
-            [.. lines.Select(l => new ReservationLine(l.Sku, l.Quantity!.Value, l.ExpectedPrice))], holder);
         // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
         using var body = new StringContent(JsonSerializer.Serialize(request, JsonSerializerOptions.Web), null, "application/json");
         using var response = await _http.PutAsync(new Uri($"/reservations/{orderId}", UriKind.Relative), body);

@@ -41,7 +41,8 @@ internal static class OrderPlacement
         }
 
         // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them.
-        var (reservation, refusal) = await inventory.ReserveAsync(orderId, request.Lines, http.CallerId());
+        var (reservation, refusal) = await inventory.ReserveAsync(orderId, new ReservationRequest(
+            [.. request.Lines.Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice))], http.CallerId()));
         if (reservation is null && requests.IsResumed)
         {
             // An earlier attempt may still be running. If it has not placed the order yet, the next call stores the order as cancelled,
