@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Calls the handlers of one group in one host. It retries and gives up like <see cref="EventProcessor"/>.</summary>
+/// <summary>Calls the handlers of one group in one host. It follows the <see cref="DeliveryRules"/>.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "A stuck handler may outlive the consumer.")]
 internal sealed class MemoryConsumer(
     MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, ILogger logger) : IConsumer
@@ -94,8 +94,6 @@ internal sealed class MemoryConsumer(
     private async Task<Exception?> TryCallAsync(OpenEntry open)
     {
         var (entry, route) = (open.Entry, RouteOf(open.Entry)!);
-        using var timeout = new CancellationTokenSource(options.HandlerTimeout ?? Timeout.InfiniteTimeSpan, state.Clock);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, _drained.Token);
         try
         {
             // This throws if the ordering key could not be determined.
@@ -114,17 +112,14 @@ internal sealed class MemoryConsumer(
             {
                 IsGivingUp = open.GivenUp is not null,
             };
-            await (open.GivenUp is { Reason: var reason } ? route.GiveUpAsync?.Invoke(delivery, reason, either.Token) ?? Task.CompletedTask
-                : route.HandleAsync(delivery, either.Token)).ConfigureAwait(false);
-            // A handler may return normally when it is cancelled, and leave its work unfinished.
-            either.Token.ThrowIfCancellationRequested();
+            var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
+                : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
+            await options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token).ConfigureAwait(false);
             return null;
         }
         catch (Exception e)
         {
-            return e is OperationCanceledException && timeout.IsCancellationRequested
-                ? new TimeoutException($"The handler has exceeded the HandlerTimeout of {options.HandlerTimeout}.", e)
-                : e is StreamDecodeException && open.GivenUp is not null ? null : e;
+            return e is StreamDecodeException && open.GivenUp is not null ? null : e;
         }
     }
 
@@ -135,7 +130,7 @@ internal sealed class MemoryConsumer(
         {
             var isRepeated = state.DeliverEventsTwice && !open.WasHandled;
             open.WasHandled = true;
-            return !isRepeated && (open.GivenUp is null || DeadLetter(open, ""));
+            return !isRepeated && (open.GivenUp is null || DeadLetter(open, open.GivenUp.Value.Reason));
         }
         if (BlamelessDelayOf(open, failure) is { } delay)
         {
@@ -144,21 +139,18 @@ internal sealed class MemoryConsumer(
         }
         logger.LogWarning(failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
             options.Group, open.Entry.Id, stream.Name, open.Deliveries);
-        var cause = $"{failure.GetType().Name}: {failure.Message}";
-        if (failure is not PermanentFailureException && open.Failures + 1 < options.MaxDeliveries)
+        if (options.MayRetry(failure, open.Failures + 1))
         {
             // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
-            open.RetryAt = state.Now.AddMilliseconds(Math.Min(
-                options.MaxRetryDelay.TotalMilliseconds, options.RetryDelay.TotalMilliseconds * Math.Pow(2, open.Failures++)));
+            open.RetryAt = state.Now + options.RetryDelayAfter(open.Failures++);
             return false;
         }
-        if (open.GivenUp is not null)
+        if (open.GivenUp is { Reason: var reason })
         {
-            return DeadLetter(open, $"; the give-up handler failed too, with {cause}");
+            return DeadLetter(open, DeliveryRules.ReasonFor(reason, failure));
         }
-        var reason = failure is PermanentFailureException ? failure.Message
-            : $"failed in {open.Failures + 1} deliveries, the last time with {cause}";
-        (open.GivenUp, open.Failures, open.WasHandled) = ((reason, failure, open.Deliveries), 0, false);
+        open.GivenUp = (DeliveryRules.ReasonFor(failure, open.Failures + 1), failure, open.Deliveries);
+        (open.Failures, open.WasHandled) = (0, false);
         return false;
     }
 
@@ -169,18 +161,18 @@ internal sealed class MemoryConsumer(
         RetryLaterException later => later.Delay,
         StreamDecodeException { IsNewerVersion: true } when state.Now - StreamFields.AppendedAt(open.Entry.Id) < options.NewerVersionsWait
             => options.MinIdle,
-        _ => EventProcessor.IsOutage(failure) ? options.RetryDelay : null,
+        _ => DeliveryRules.IsOutage(failure) ? options.RetryDelay : null,
     };
 
-    private bool DeadLetter(OpenEntry open, string addition)
+    private bool DeadLetter(OpenEntry open, string reason)
     {
-        var (entry, (reason, cause, deliveries)) = (open.Entry, open.GivenUp!.Value);
+        var (entry, (_, cause, deliveries)) = (open.Entry, open.GivenUp!.Value);
         var fields = entry.Fields.ToDictionary(field => (string)field.Name!, field => (string)field.Value!);
-        Stored.DeadLetters.Add((new(Stored.NextId(), stream.Name, options.Group, entry.Id, reason + addition, deliveries, state.Now, fields)
+        Stored.DeadLetters.Add((new(Stored.NextId(), stream.Name, options.Group, entry.Id, reason, deliveries, state.Now, fields)
         {
             StackTrace = cause.ToString(),
         }, entry));
-        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason + addition);
+        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason);
         return true;
     }
 }

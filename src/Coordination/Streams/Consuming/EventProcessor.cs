@@ -33,6 +33,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         "redis.stream.handled", "{message}", "Deliveries, by outcome.");
 
     private readonly RedisValue[] _eventNames = Array.ConvertAll(routes, route => StreamFields.Raw(route.EventName));
+    private readonly Action<TimeoutException> _reportOverdue = overdue => group.Report(Work, overdue, LogLevel.Warning);
     private readonly Lock _lock = new();
 
     // After this many deliveries without a result, an entry is suspected of crashing the process.
@@ -126,12 +127,6 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         => StreamFields.Find(entry.Fields, StreamFields.RawEventType) is { IsNull: false } name
             ? routes.ElementAtOrDefault(Array.IndexOf(_eventNames, name)) : routes[0];
 
-    /// <summary>Returns true if Redis or its replicas have caused an exception, which would have happened with any event.</summary>
-    public static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
-        || failure is NotDurableException or RegionNotActiveException
-            or RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured }
-        || (failure is RedisException or RedisTimeoutException && RedisFailure.Of(failure) != RedisFailureKind.Final));
-
     private async ValueTask<EntryOutcome> HandleAsync(
         InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
     {
@@ -203,16 +198,14 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                 return outcome;
             }
             activity.Fail(e);
-            if (e is PermanentFailureException)
+            if (e is not PermanentFailureException)
             {
-                return await GiveUpAsync(entry, e.Message, e, drained).ConfigureAwait(false);
+                group.Logger.LogWarning(e, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
+                    group.Options.Group, entry.Id, group.Stream, entry.Count.Deliveries);
             }
             var failures = entry.Count.Failures + 1;
-            group.Logger.LogWarning(e, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
-                group.Options.Group, entry.Id, group.Stream, entry.Count.Deliveries);
-            return failures < group.Options.MaxDeliveries ? EntryOutcome.Failed
-                : await GiveUpAsync(entry, $"failed in {failures} deliveries, the last time with {e.GetType().Name}: {e.Message}", e, drained)
-                    .ConfigureAwait(false);
+            return group.Options.MayRetry(e, failures) ? EntryOutcome.Failed
+                : await GiveUpAsync(entry, DeliveryRules.ReasonFor(e, failures), e, drained).ConfigureAwait(false);
         }
     }
 
@@ -240,37 +233,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     }
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
-    {
-        return group.Options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : CallWithAsync(drained);
-
-        async Task CallWithAsync(CancellationToken token)
-        {
-            await handlerAsync(delivery, token).ConfigureAwait(false);
-            if (!delivery.IsAcknowledged)
-            {
-                // A handler may return normally when it is cancelled, and leave its work unfinished.
-                token.ThrowIfCancellationRequested();
-            }
-        }
-
-        // This method waits even for a handler that ignores the token. A retry beside it could break the order of events.
-        async Task CallWithinAsync(TimeSpan limit)
-        {
-            using var timeout = new CancellationTokenSource(limit, group.Clock);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
-            using var reporting = timeout.Token.Register(() => group.Report(Work, Overdue(null), LogLevel.Warning));
-            try
-            {
-                await CallWithAsync(either.Token).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
-            {
-                throw Overdue(e);
-            }
-
-            TimeoutException Overdue(Exception? cause) => new($"The handler has exceeded the HandlerTimeout of {limit}.", cause);
-        }
-    }
+        => group.Options.CallAsync(handlerAsync, delivery, group.Clock, _reportOverdue, drained);
 
     /// <summary>Returns the outcome of an exception that does not count against the event; null for any other exception.</summary>
     private EntryOutcome? OutcomeIfBlameless(InFlightEntry entry, Exception failure, CancellationToken drained)
@@ -284,7 +247,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             entry.RequestedDelay = later.Delay;
             return EntryOutcome.Deferred;
         }
-        return IsOutage(failure) ? Interrupt(failure) : null;
+        return DeliveryRules.IsOutage(failure) ? Interrupt(failure) : null;
     }
 
     private EntryOutcome Interrupt(Exception failure)
@@ -344,11 +307,11 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                 }
                 group.Logger.LogWarning(e, "The give-up handler of group {Group} failed for entry {EntryId} of {Stream}.",
                     group.Options.Group, entry.Id, group.Stream);
-                if (e is not PermanentFailureException && entry.Count.Failures + 1 < group.Options.MaxDeliveries)
+                if (group.Options.MayRetry(e, entry.Count.Failures + 1))
                 {
                     return EntryOutcome.Failed;
                 }
-                reason += $"; the give-up handler failed too, with {e.GetType().Name}: {e.Message}";
+                reason = DeliveryRules.ReasonFor(reason, e);
             }
         }
         return await DeadLetterAsync(entry, reason, cause).ConfigureAwait(false);

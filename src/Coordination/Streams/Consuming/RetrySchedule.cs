@@ -25,12 +25,9 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     /// </remarks>
     public void Add(InFlightEntry entry, EntryOutcome outcome)
     {
-        var doublings = outcome == EntryOutcome.Interrupted ? Math.Min(entry.Interruptions++, 4) : Math.Min(entry.Count.Failures - 1, 60);
-        // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
-        var longest = Math.Min(
-            group.Options.MaxRetryDelay.TotalMilliseconds, group.Options.RetryDelay.TotalMilliseconds * Math.Pow(2, doublings));
+        var doublings = outcome == EntryOutcome.Interrupted ? Math.Min(entry.Interruptions++, 4) : entry.Count.Failures - 1;
         Add(entry, outcome == EntryOutcome.Deferred ? entry.RequestedDelay
-            : TimeSpan.FromMilliseconds(longest * (1 - (Random.Shared.NextDouble() / 2))));
+            : group.Options.RetryDelayAfter(doublings) * (1 - (Random.Shared.NextDouble() / 2)));
     }
 
     /// <summary>Claims and dispatches the entries whose retry is due, until the consumer stops.</summary>

@@ -1,0 +1,72 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Decides when a handler has failed, and whether it is called again, both on Redis and in memory.</summary>
+internal static class DeliveryRules
+{
+    /// <summary>Calls a handler, and waits even if it ignores its token. A retry beside it could break the order of events.</summary>
+    /// <param name="options">The options of the group.</param>
+    /// <param name="handlerAsync">The handler.</param>
+    /// <param name="delivery">The delivery.</param>
+    /// <param name="clock">The clock for the timeout.</param>
+    /// <param name="onOverdue">Called as soon as the handler exceeds its timeout.</param>
+    /// <param name="drained">A token that cancels the handler.</param>
+    /// <exception cref="TimeoutException">The handler has exceeded <see cref="ConsumerGroupOptions.HandlerTimeout"/>.</exception>
+    public static Task CallAsync(this ConsumerGroupOptions options, Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery,
+        TimeProvider clock, Action<TimeoutException>? onOverdue, CancellationToken drained)
+    {
+        return options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : CallWithAsync(drained);
+
+        async Task CallWithAsync(CancellationToken token)
+        {
+            await handlerAsync(delivery, token).ConfigureAwait(false);
+            if (!delivery.IsAcknowledged)
+            {
+                // A handler may return normally when it is cancelled, and leave its work unfinished.
+                token.ThrowIfCancellationRequested();
+            }
+        }
+
+        async Task CallWithinAsync(TimeSpan limit)
+        {
+            using var timeout = new CancellationTokenSource(limit, clock);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
+            using var reporting = timeout.Token.Register(() => onOverdue?.Invoke(Overdue(null)));
+            try
+            {
+                await CallWithAsync(either.Token).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
+            {
+                throw Overdue(e);
+            }
+
+            TimeoutException Overdue(Exception? cause) => new($"The handler has exceeded the HandlerTimeout of {limit}.", cause);
+        }
+    }
+
+    /// <summary>Returns true if Redis or its replicas have caused an exception, which would have happened with any event.</summary>
+    public static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
+        || failure is NotDurableException or RegionNotActiveException
+            or RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured }
+        || (failure is RedisException or RedisTimeoutException && RedisFailure.Of(failure) != RedisFailureKind.Final));
+
+    /// <summary>Returns whether a handler is called again. <paramref name="failures"/> includes this failure.</summary>
+    public static bool MayRetry(this ConsumerGroupOptions options, Exception failure, long failures)
+        => failure is not PermanentFailureException && failures < options.MaxDeliveries;
+
+    /// <summary>Returns the longest time before a retry.</summary>
+    public static TimeSpan RetryDelayAfter(this ConsumerGroupOptions options, long doublings)
+        // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
+        => TimeSpan.FromMilliseconds(Math.Min(
+            options.MaxRetryDelay.TotalMilliseconds, options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60))));
+
+    /// <summary>Returns the reason for giving up after the last failure of a handler.</summary>
+    public static string ReasonFor(Exception failure, long failures) => failure is PermanentFailureException ? failure.Message
+        : $"failed in {failures} deliveries, the last time with {failure.GetType().Name}: {failure.Message}";
+
+    /// <summary>Adds the last failure of the give-up handler to a reason.</summary>
+    public static string ReasonFor(string reason, Exception failure)
+        => $"{reason}; the give-up handler failed too, with {failure.GetType().Name}: {failure.Message}";
+}
