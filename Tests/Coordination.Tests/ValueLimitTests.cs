@@ -25,22 +25,12 @@ public sealed class ValueLimitTests(RedisFixture redis) : IClassFixture<RedisFix
         client.Connection.ConnectionFailed += (_, _) => Interlocked.Increment(ref closed);
         var script = RedisScript.Load<ValueLimitTests>("add");
 
-        await RefusedAsync(() => deployment.RunAsync("long", d => d.StringSetAsync("long", s_long), repeatable: true));
-        await RefusedAsync(() => deployment.RunAsync("long", d => d.HashSetAsync("long", [new("a", 1), new("b", s_long)]).ContinueWith(_ => 0),
-            repeatable: true));
-        await RefusedAsync(() => deployment.RunAsync("long", d => d.ExecuteAsync("SET", "long", s_long), repeatable: true));
-        await RefusedAsync(() => deployment.RunAsync("long", d =>
-        {
-            var transaction = d.CreateTransaction();
-            _ = transaction.StringSetAsync("long", s_long);
-            return transaction.ExecuteAsync();
-        }, repeatable: true));
         await RefusedAsync(() => deployment.EvaluateAsync(script, ["long"], [s_long]));
         await using var writer = client.CreateWriter();
         await RefusedAsync(() => writer.EvaluateAsync(script, ["long"], [s_long], Durability.Replica, CancellationToken.None));
         await RefusedAsync(() => new TestChannel(deployment, "long").SendAsync(new Said(new string('x', s_long.Length))));
 
-        Assert.True(await deployment.RunAsync("long", d => d.StringSetAsync("long", new byte[1024 * 1024]), repeatable: true));
+        await deployment.EvaluateAsync(RedisScript.FromText("length", "return #ARGV[1]"), ["long"], [new byte[1024 * 1024]]);
         Assert.Equal(0, closed);
     }
 

@@ -106,9 +106,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// instead.
     /// </summary>
     /// <remarks>
-    /// Commands that you send through this database are not retried after a failover, and throw the exceptions of StackExchange.Redis. If a
-    /// value is longer than the server accepts, the server closes the connection, and the commands of other callers fail too.
-    /// <see cref="RunAsync"/> avoids both problems.
+    /// Commands that you send through this database are not retried after a failover, and throw the exceptions of StackExchange.Redis.
+    /// Prefer <see cref="RunAsync"/>.
     /// </remarks>
     /// <inheritdoc cref="Connection" path="/exception"/>
     public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
@@ -285,7 +284,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Runs a command on the primary. If a failover prevents this, the library retries the command for up to 5 seconds.</summary>
     /// <remarks>
     /// If the application collects the spans of this library, the library registers a profiler on the shared connection. This replaces any
-    /// profiler that you have registered.
+    /// profiler that you have registered. A value longer than the server's <c>proto-max-bulk-len</c> makes it close that connection.
     /// </remarks>
     /// <param name="key">A key that the command uses. In a cluster, it determines the shard.</param>
     /// <param name="command">Sends the command. It is called once for each attempt.</param>
@@ -296,7 +295,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. If the command has already been sent, it may still be applied.
     /// </param>
-    /// <exception cref="RedisServerException">The server rejected the command, or a value is longer than the server accepts.</exception>
+    /// <exception cref="RedisServerException">The server rejected the command.</exception>
     /// <exception cref="RedisUnavailableException">No primary accepted the command in time. It was not applied.</exception>
     /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The command may have been applied.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
@@ -304,7 +303,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         RedisKey key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(command);
-        return PrimaryOf(key).RunAsync(key, ValueLimit.Check(command), repeatable, cancellationToken);
+        return PrimaryOf(key).RunAsync(key, command, repeatable, cancellationToken);
     }
 
     /// <summary>

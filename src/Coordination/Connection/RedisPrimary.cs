@@ -245,7 +245,7 @@ internal sealed class RedisPrimary(
         var guarded = Guarded(script);
         try
         {
-            await ValueLimit.CheckAsync(this, arguments).ConfigureAwait(false);
+            await ValueLimit.CheckAsync(this, arguments, cancellationToken).ConfigureAwait(false);
             return await RetryAsync(
                 (database, byText) => byText ? guarded.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
                     : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster),

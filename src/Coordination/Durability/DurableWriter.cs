@@ -127,7 +127,7 @@ internal sealed class DurableWriter : IAsyncDisposable
         {
             var epoch = guard is null ? -1 : await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
             var standby = durability == Durability.Region ? await StandbyAsync(primary, cancellationToken).ConfigureAwait(false) : null;
-            await ValueLimit.CheckAsync(primary, arguments).ConfigureAwait(false);
+            await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
             var write = new DurableWrite(primary.Guarded(script), keys, arguments, durability, span, cancellationToken);
             await queue.AddAsync(write, cancellationToken).ConfigureAwait(false);
             RedisResult result;

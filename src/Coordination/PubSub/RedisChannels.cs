@@ -15,6 +15,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         var (payload, span) = type.Prepare(message, Activity.Current);
         try
         {
+            await ValueLimit.CheckAsync(deployment.PrimaryOf(SlotKeyOf(type)), [payload], cancellationToken).ConfigureAwait(false);
             await deployment.RunAsync(SlotKeyOf(type), database => database.PublishAsync(type.Channel, payload, CommandFlags.DemandMaster),
                 repeatable: false, cancellationToken).ConfigureAwait(false);
         }
