@@ -68,8 +68,8 @@ internal static class Growth
         {
             // Connects as if the node were a normal server, because StackExchange.Redis handles Sentinels differently.
             var options = deployment.Redis.Topology.Options;
-            var clients = await RespConnection.OnceAsync(
-                node.Address, options.Login, options.Tls, CancellationToken.None, "CLIENT", "LIST");
+            var clients = await node.Address.ExecuteAsync(
+                options.Login, options.Tls, CancellationToken.None, "CLIENT", "LIST");
             count += ((string)clients!).Split('\n').Count(line => line.Contains(" name=benchmark", StringComparison.Ordinal));
         }
         return count;

@@ -213,7 +213,7 @@ internal sealed class ClusterSuite : ISuite
     private static async Task<long> AcceptsAsync(LocalCluster cluster, RedisNode node, RedisKey key)
     {
         using var bound = new CancellationTokenSource(s_bound);
-        await using var connection = await RespConnection.ConnectAsync(node.Address, null, null, bound.Token);
+        await using var connection = node.Address.Link(null, null);
         while (true)
         {
             try
@@ -221,7 +221,7 @@ internal sealed class ClusterSuite : ISuite
                 await connection.ExecuteAsync(bound.Token, "SADD", (string)key!, "probe");
                 return Stopwatch.GetTimestamp();
             }
-            catch (RespErrorException)
+            catch (RedisServerException)
             {
                 // A replica first replies with MOVED, and then with CLUSTERDOWN until its promotion is complete.
                 await Task.Delay(1, bound.Token);

@@ -32,7 +32,9 @@ public sealed class PasswordChangeTests
         await deployment.RunAsync("key", database => database.PingAsync(), repeatable: true);
         await (await deployment.Primaries[0].OpenDedicatedAsync("test", TimeSpan.Zero, TimeSpan.Zero, default)).DisposeAsync();
         var follower = deployment.Primaries[0].Follower!;
-        await Eventually.TrueAsync(async () => await follower.HasQuorumAsync() is not null, "the Sentinel responds");
+        // The follower can learn of this change only through a connection with the new password.
+        await nodes[^1].ExecuteAsync(default, "SENTINEL", "SET", own.Redis.Topology.Options.ServiceName, "quorum", "2");
+        await Eventually.TrueAsync(() => follower.HasQuorum() == false, "the Sentinel reports that it has no quorum");
     }
 
     [Fact]

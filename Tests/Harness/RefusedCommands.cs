@@ -1,4 +1,5 @@
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 
@@ -38,7 +39,7 @@ public static class RefusedCommands
                     }
                 }
             }
-            catch (IOException)
+            catch (Exception e) when (e.IsRedisError())
             {
                 // The server is suspended or was just killed.
             }

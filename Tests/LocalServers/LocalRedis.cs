@@ -109,7 +109,8 @@ public sealed class LocalRedis : IAsyncDisposable
             {
                 primary = await CurrentPrimaryAsync(token);
                 return primary == node ? $"{node.Name} is still the primary"
-                    : await _probe.MasterItselfAsync(primary, token) is null ? $"{primary.Name} was elected, but is still a replica"
+                    : (await _probe.ReportAsync(token, [primary]))[primary] is not { IsPrimary: true }
+                        ? $"{primary.Name} was elected, but is still a replica"
                     : null;
             },
             bound ?? DefaultBound,
@@ -231,8 +232,8 @@ public sealed class LocalRedis : IAsyncDisposable
         if (isNew && Topology.Options is { Standby: null, OnlyLockNodes: false })
         {
             // Waits for the replicas before it starts the Sentinels. A Sentinel looks for replicas at startup, and then only every 10 s.
-            await Poll.UntilAsync(token => _probe.MissingServersAsync(Topology.Primary, token), bound, "the replicas are in sync",
-                cancellationToken);
+            await Poll.UntilAsync(async token => _probe.MissingServers(Topology.Primary, await _probe.ReportAsync(token, Topology.Servers)),
+                bound, "the replicas are in sync", cancellationToken);
         }
 
         await StartNodesAsync(Topology.Sentinels);

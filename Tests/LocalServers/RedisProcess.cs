@@ -189,7 +189,7 @@ public sealed class RedisProcess : IAsyncDisposable
     }
 
     internal Task<object?> ExecuteAsync(CancellationToken cancellationToken, params string[] command) =>
-        RespConnection.OnceAsync(Node.Address, _layout.Login, _layout.Tls, cancellationToken, command);
+        Node.Address.ExecuteAsync(_layout.Login, _layout.Tls, cancellationToken, command);
 
     private async Task StartLockedAsync(TimeSpan bound, CancellationToken cancellationToken)
     {

@@ -60,7 +60,7 @@ public sealed class LocalRedisTests : IDisposable
         Assert.False(Directory.Exists(directory));
         foreach (var server in topology.Servers)
         {
-            await Assert.ThrowsAsync<IOException>(() => RespConnection.OnceAsync(server.Address, null, null, default, "PING"));
+            await Assert.ThrowsAsync<IOException>(() => server.Address.ExecuteAsync(null, null, default, "PING"));
         }
     }
 

@@ -1,5 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
+using StackExchange.Redis;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;
@@ -38,8 +39,8 @@ public sealed class LocalRegionsTests(RegionsFixture fixture) : IClassFixture<Re
     {
         var users = (ofTheOther ? Regions.Active : Regions.Standby).Topology.Options.Users!;
         var login = user is null ? null : new RedisLogin(user, users.PasswordOf(user));
-        var refused = await Assert.ThrowsAsync<RespErrorException>(
-            () => RespConnection.OnceAsync(Head.Node.Address, login, null, default, "REPLICAOF", "NO", "ONE"));
+        var refused = await Assert.ThrowsAsync<RedisServerException>(
+            () => Head.Node.Address.ExecuteAsync(login, null, default, "REPLICAOF", "NO", "ONE"));
         Assert.StartsWith(error, refused.Message, StringComparison.Ordinal);
     }
 }
@@ -97,6 +98,7 @@ public sealed class RegionFailoverTests(RegionsFixture fixture) : IClassFixture<
         // The main replica must still be a replica. There is no agent that could tell it to replicate from the new primary, and the active
         // region's Sentinels cannot log in.
         Assert.Equal("slave", ((object?[])(await Head.ExecuteAsync(default, "ROLE"))!)[0]);
-        Assert.True(await new RedisTopologyProbe(standby.Topology).IsStandbyAsync());
+        Assert.All((await new RedisTopologyProbe(standby.Topology).ReportAsync(default, standby.Topology.Sentinels)).Values,
+            report => Assert.True(report!.IsIdle));
     }
 }

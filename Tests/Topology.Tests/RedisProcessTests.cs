@@ -1,5 +1,6 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
+using StackExchange.Redis;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;
@@ -26,8 +27,8 @@ public sealed class RedisProcessTests : IDisposable
 
         Assert.NotEqual(first, redis.ProcessId);
         Assert.Equal("value", await redis.ExecuteAsync(default, "GET", "key"));
-        await Assert.ThrowsAsync<RespErrorException>(
-            () => RespConnection.OnceAsync(redis.Node.Address, new(null, "wrong"), null, default, "PING"));
+        await Assert.ThrowsAsync<RedisServerException>(
+            () => redis.Node.Address.ExecuteAsync(new(null, "wrong"), null, default, "PING"));
     }
 
     [Fact]
@@ -55,7 +56,7 @@ public sealed class RedisProcessTests : IDisposable
         await using var redis = await RedisProcess.StartAsync(topology, topology.Primary, _directory.Path);
 
         redis.Freeze();
-        var silence = await Assert.ThrowsAsync<IOException>(() => redis.ExecuteAsync(default, "PING"));
+        var silence = await Assert.ThrowsAsync<TimeoutException>(() => redis.ExecuteAsync(default, "PING"));
         Assert.Contains("did not answer", silence.Message, StringComparison.Ordinal);
         Assert.True(redis.IsRunning);
         redis.Thaw();

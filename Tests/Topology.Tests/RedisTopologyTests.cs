@@ -1,3 +1,4 @@
+using System.Net;
 using AspireRedis.Harness;
 using Xunit;
 
@@ -27,8 +28,8 @@ public sealed class RedisTopologyTests
             ],
             topology.Nodes);
         Assert.Equal([topology.Primary, .. topology.Replicas], topology.Servers);
-        Assert.Equal("redis-2", topology.NodeAt(new("127.0.0.1", 7001))?.Name);
-        Assert.Null(topology.NodeAt(new("127.0.0.2", 7001)));
+        Assert.Equal("redis-2", topology.NodeAt(IPEndPoint.Parse("127.0.0.1:7001"))?.Name);
+        Assert.Null(topology.NodeAt(IPEndPoint.Parse("127.0.0.2:7001")));
     }
 
     [Fact]

@@ -79,7 +79,7 @@ internal static class RedisDeployments
             .WithParentRelationship(deployment)
             .WithIconName(role == RedisRole.Sentinel ? "Eye" : "Database")
             .WithHealthCheck(RedisHealthChecks.Add(deployment.ApplicationBuilder, $"{builder.Resource.Name}_answers",
-                async token => await resource.NodeProbe.MissingAsync(resource.NodeOf(builder.Resource), token)))
+                async token => await resource.Probe.MissingAsync(resource.NodeOf(builder.Resource), token)))
             .OnBeforeResourceStarted(async (_, _, token) => await resource.PreparedAsync(token))
             .OnResourceReady((node, _, _) =>
             {

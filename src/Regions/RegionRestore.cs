@@ -148,7 +148,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     {
         var options = region.Region.Connection.Clone();
         options.EndPoints.Clear();
-        options.EndPoints.Add(primary.ReachedAt);
+        options.EndPoints.Add(region.Region.ReachedAt(primary.Node, fromOutside: false));
         options.ServiceName = null;
         options.Tunnel = null;
         options.SslClientAuthenticationOptions = NodeTls.Following(region.Region.Connection, () => primary.Node);

@@ -38,17 +38,10 @@ internal sealed class RegionServers : IAsyncDisposable
     {
         var answers = await server.TryAsync(cancellationToken,
             ["INFO", "replication"], ["MGET", RegionPermit.LastKey, RegionPermit.HandOverKey], ["DBSIZE"]).ConfigureAwait(false);
-        try
-        {
-            return answers is [string info, object?[] and [var last, var handOver], long size]
-                ? new ServerState(server, ReplicationInfo.Parse(info), RegionPermit.Parse(last as string),
-                    RegionPermit.Parse(handOver as string), size == 0)
-                : null;
-        }
-        catch (IOException)
-        {
-            return null;
-        }
+        return answers is [string info, object?[] and [var last, var handOver], long size]
+            ? new ServerState(server, ReplicationInfo.Parse(info), RegionPermit.Parse(last as string),
+                RegionPermit.Parse(handOver as string), size == 0)
+            : null;
     }
 
     public Task<SentinelState[]> LookAtSentinelsAsync(CancellationToken cancellationToken)
@@ -164,13 +157,13 @@ internal sealed class RegionServers : IAsyncDisposable
         {
             var fields = NodeFields.OfReply(await sentinel.ExecuteAsync(cancellationToken, "SENTINEL", "MASTER", Region.Service)
                 .ConfigureAwait(false));
-            return new SentinelState(sentinel, true, NodeAddress.Parse(fields["ip"], fields["port"]), fields.Number("config-epoch"));
+            return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"));
         }
-        catch (RedisServerException e) when (e.Message.Contains("No such master", StringComparison.Ordinal))
+        catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
         {
             return new SentinelState(sentinel, true, null, -1);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (e is IOException or TimeoutException || e.IsRedisError()))
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e.IsRedisError())
         {
             return new SentinelState(sentinel, false, null, -1);
         }

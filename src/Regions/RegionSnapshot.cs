@@ -64,14 +64,15 @@ internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, I
         var version = info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : info.Find("redis_version");
         var connection = await source.Link.OpenAsync(cancellationToken).ConfigureAwait(false);
         await using var connectionScope = connection.ConfigureAwait(false);
-        // With this option, the server closes the connection after the copy, instead of sending all later writes.
-        await connection.ExecuteAsync(cancellationToken, "REPLCONF", "rdb-only", 1).ConfigureAwait(false);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
         {
             deadline.CancelAfter(s_silence);
-            await connection.Stream.WriteAsync(deadline.Token, ["PSYNC", "?", -1]).ConfigureAwait(false);
-            var answer = (await connection.Stream.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n').Split(' ');
+            // With this option, the server closes the connection after the copy, instead of sending all later writes.
+            await connection.WriteAsync(deadline.Token, ["REPLCONF", "rdb-only", 1]).ConfigureAwait(false);
+            await connection.ReadAsync(deadline.Token).ConfigureAwait(false);
+            await connection.WriteAsync(deadline.Token, ["PSYNC", "?", -1]).ConfigureAwait(false);
+            var answer = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n').Split(' ');
             if (answer is not ["+FULLRESYNC", var id, var offset])
             {
                 throw new RegionException($"{source.Link.Name} did not send its data: {string.Join(' ', answer)}");
@@ -80,7 +81,7 @@ internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, I
             // The server sends line feeds while it prepares the copy. These line feeds become part of this line, so reading it can take a
             // long time.
             deadline.CancelAfter(s_silence * 10);
-            var length = (await connection.Stream.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n');
+            var length = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n');
             if (!length.StartsWith('$') || !long.TryParse(length[1..], NumberStyles.None, CultureInfo.InvariantCulture, out var size))
             {
                 throw new RegionException($"{source.Link.Name} did not send its data: {length}");
@@ -93,7 +94,7 @@ internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, I
                 while (copied < size)
                 {
                     deadline.CancelAfter(s_silence);
-                    var part = await connection.Stream.ReadPartAsync(size - copied, deadline.Token).ConfigureAwait(false);
+                    var part = await connection.ReadPartAsync(size - copied, deadline.Token).ConfigureAwait(false);
                     checksum.AppendData(part.Span);
                     await file.WriteAsync(part, deadline.Token).ConfigureAwait(false);
                     copied += part.Length;

@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 

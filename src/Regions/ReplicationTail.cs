@@ -29,17 +29,17 @@ internal static class ReplicationTail
         await using var connectionScope = connection.ConfigureAwait(false);
         try
         {
-            await connection.Stream.WriteAsync(deadline.Token, ["PSYNC", id, from]).ConfigureAwait(false);
-            var answer = await connection.Stream.ReadLineAsync(deadline.Token).ConfigureAwait(false);
+            await connection.WriteAsync(deadline.Token, ["PSYNC", id, from]).ConfigureAwait(false);
+            var answer = await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false);
             if (!answer.StartsWith("+CONTINUE", StringComparison.Ordinal))
             {
                 throw new RegionException($"{server.Name} no longer has its writes from offset {from} on: {answer}");
             }
             var commands = new List<string[]>();
-            var start = connection.Stream.Position;
-            while (connection.Stream.Position - start < through - from + 1)
+            var start = connection.Position;
+            while (connection.Position - start < through - from + 1)
             {
-                commands.Add([.. ((object?[])(await connection.Stream.ReadAsync(deadline.Token).ConfigureAwait(false))!).Cast<string>()]);
+                commands.Add([.. ((object?[])(await connection.ReadAsync(deadline.Token).ConfigureAwait(false))!).Cast<string>()]);
             }
             return commands;
         }
@@ -97,7 +97,8 @@ internal static class ReplicationTail
     /// <exception cref="RedisServerException">The primary rejected a write, but has applied all earlier ones.</exception>
     public static async Task ReplayAsync(NodeLink primary, IReadOnlyList<string[]> writes, CancellationToken cancellationToken)
     {
-        var connection = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
+        // The writes contain SELECT and MULTI, which must not affect other commands.
+        var connection = primary.Copy();
         await using var connectionScope = connection.ConfigureAwait(false);
         foreach (var write in writes)
         {

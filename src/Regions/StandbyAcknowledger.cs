@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 

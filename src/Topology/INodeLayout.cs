@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace AspireRedis.Topology;
 
 /// <summary>The nodes of a deployment, with their addresses and configuration.</summary>
@@ -13,7 +15,7 @@ internal interface INodeLayout
     RedisTls? Tls { get; }
 
     /// <summary>Returns the node at an address; null if there is none.</summary>
-    RedisNode? NodeAt(RedisAddress address);
+    RedisNode? NodeAt(EndPoint? address);
 
     /// <summary>Returns the initial content of a node's configuration file.</summary>
     string ConfigurationText(RedisNode node, string dataDirectory);

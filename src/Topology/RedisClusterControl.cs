@@ -1,4 +1,6 @@
-using System.Globalization;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
+using StackExchange.Redis;
 
 namespace AspireRedis.Topology;
 
@@ -10,6 +12,7 @@ namespace AspireRedis.Topology;
 /// <param name="reachedAt">Returns the address at which this process reaches a node; null to use the node's own address.</param>
 #pragma warning disable CA1001 // A SemaphoreSlim needs no disposal if its wait handle is never used.
 internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<RedisNode, RedisAddress>? reachedAt = null)
+    : DeploymentProbe(topology, reachedAt)
 #pragma warning restore CA1001
 {
     // A node does not respond while it sends a batch of keys, so the batches must be small.
@@ -28,7 +31,7 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
 
     /// <summary>
     /// Forms the cluster: assigns the slots to the primaries, connects all nodes, and attaches the replicas. Waits until
-    /// <see cref="MissingAsync"/> finds no problem. An existing cluster is not changed.
+    /// the cluster is healthy. An existing cluster is not changed.
     /// </summary>
     /// <param name="bound">The maximum duration.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Completed steps are not undone.</param>
@@ -42,24 +45,24 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
         try
         {
             var first = topology.Nodes[0];
-            var views = new List<IReadOnlyList<RedisClusterNodeReport>>();
+            var views = new List<ClusterView>();
             foreach (var node in topology.Nodes)
             {
                 views.Add(await DescribeAsync(node, deadline.Token));
             }
-            if (!views.Exists(v => v.Count > 1))
+            if (!views.Exists(v => v.Nodes.Count > 1))
             {
                 await AssignAsync(views, deadline.Token);
             }
             missing = "not all nodes are connected to one another";
             foreach (var node in topology.Nodes.Skip(1).Where(n => !Knows(views[0], n)))
             {
-                await ExecuteAsync(first, deadline.Token, "CLUSTER", "MEET", node.Host, Text(node.Port), Text(topology.BusPortOf(node)));
+                await ExecuteAsync(first, deadline.Token, "CLUSTER", "MEET", node.Host, node.Port, topology.BusPortOf(node));
             }
             foreach (var node in topology.Nodes)
             {
                 while ((await DescribeAsync(node, deadline.Token)) is var view
-                    && (view.Count < topology.Nodes.Count || view.Any(n => n.Flags.Contains("handshake", StringComparison.Ordinal))))
+                    && (view.Nodes.Count < topology.Nodes.Count || view.Nodes.Any(n => n.Flags.Contains("handshake"))))
                 {
                     await Task.Delay(s_look, deadline.Token);
                 }
@@ -67,8 +70,8 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
             var known = await DescribeAsync(first, deadline.Token);
             foreach (var replica in topology.Nodes.Where(n => topology.PrimaryOf(n) is not null))
             {
-                var self = known.First(n => n.Address == replica.Address);
-                var primary = known.First(n => n.Address == topology.PrimaryOf(replica)!.Address);
+                var self = known.Nodes.First(n => topology.NodeAt(n.Address) == replica);
+                var primary = known.Nodes.First(n => topology.NodeAt(n.Address) == topology.PrimaryOf(replica));
                 // Keeps the result of earlier failovers: skips replicas that were promoted, and primaries that have become replicas.
                 if (self is { IsPrimary: true, Slots.Count: 0 } && primary.IsPrimary
                     && (primary.Slots.Count > 0 || topology.Spares.Contains(topology.PrimaryOf(replica))))
@@ -87,89 +90,29 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
         }
     }
 
-    /// <summary>Checks that every slot has a primary, that all nodes are connected and agree, and that every replica is in sync.</summary>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <returns>Null if the cluster is healthy; otherwise, the first problem found.</returns>
-    /// <exception cref="IOException">A node does not respond.</exception>
-    public async Task<string?> MissingAsync(CancellationToken cancellationToken)
-    {
-        string? agreed = null;
-        foreach (var node in topology.Nodes)
-        {
-            // All commands share a connection, because a TLS handshake costs more than the commands do.
-            await using var connection = await OpenAsync(node, cancellationToken);
-            var view = RedisClusterNodeReport.ParseAll(
-                (string)(await connection.ExecuteAsync(cancellationToken, "CLUSTER", "NODES"))!, node.Address);
-            if (topology.Nodes.FirstOrDefault(n => !Knows(view, n)) is { } unknown)
-            {
-                return $"{node.Name} does not know {unknown.Name}";
-            }
-            if (view.FirstOrDefault(n => n.IsFailing || !n.IsLinked) is { } failing)
-            {
-                return $"{node.Name} reports {failing.Address} as '{failing.Flags}', {(failing.IsLinked ? "connected" : "disconnected")}";
-            }
-            var slots = view.Where(n => n.IsPrimary).Sum(n => n.Slots.Sum(r => r.Count));
-            if (slots != RedisClusterTopology.SlotCount)
-            {
-                return $"{node.Name} knows the primaries of only {slots} of {RedisClusterTopology.SlotCount} slots";
-            }
-            var roles = string.Join(';', view
-                .Select(n => $"{n.Id} {n.PrimaryId} {string.Join(',', n.Slots)}").Order(StringComparer.Ordinal));
-            if (roles != (agreed ??= roles))
-            {
-                return $"{node.Name} and {topology.Nodes[0].Name} report different roles or slots";
-            }
-            if (!((string)(await connection.ExecuteAsync(cancellationToken, "CLUSTER", "INFO"))!)
-                .Contains("cluster_state:ok", StringComparison.Ordinal))
-            {
-                return $"{node.Name} does not report 'cluster_state:ok'";
-            }
-            var role = (object?[])(await connection.ExecuteAsync(cancellationToken, "ROLE"))!;
-            if (role[0] is "slave" && role[3] is not "connected")
-            {
-                return $"{node.Name} is not in sync with its primary ({role[3]})";
-            }
-            if (role[0] is "master" && view.First(n => n.IsSelf).Id is var id && view.Count(n => n.PrimaryId == id) is var replicas
-                && ((object?[])role[2]!).Length < replicas)
-            {
-                return $"{node.Name} has {((object?[])role[2]!).Length} of {replicas} replicas in sync";
-            }
-        }
-        return null;
-    }
+    /// <summary>
+    /// Returns the primary of a shard, such as <c>shard-1</c>; null if none responds. If an old primary comes back after a failover and
+    /// still claims the shard, the newer primary is returned.
+    /// </summary>
+    public static RedisNode? PrimaryOf(string shard, IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
+        => reports.Keys.Where(n => reports[n] is { IsPrimary: true } && RedisClusterTopology.ShardOf(n) == shard)
+            .MaxBy(n => reports[n]!.ConfigEpoch);
 
     /// <summary>Returns the state of all nodes, as reported by one node.</summary>
-    /// <param name="node">The node to query.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="IOException">The node does not respond.</exception>
-    public async Task<IReadOnlyList<RedisClusterNodeReport>> DescribeAsync(RedisNode node, CancellationToken cancellationToken)
-        => RedisClusterNodeReport.ParseAll((string)(await ExecuteAsync(node, cancellationToken, "CLUSTER", "NODES"))!, node.Address);
+    /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
+    public async Task<ClusterView> DescribeAsync(RedisNode node, CancellationToken cancellationToken)
+        => ClusterView.Parse((string)(await ExecuteAsync(node, cancellationToken, "CLUSTER", "NODES"))!, node.Address.EndPoint);
 
     /// <summary>Returns the current primary of a slot. If several nodes claim the slot, the highest configuration epoch wins.</summary>
-    /// <param name="slot">The slot.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="InvalidOperationException">No node that responds knows the slot's primary.</exception>
     public async Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken)
     {
-        var views = await Task.WhenAll(topology.Nodes.Select(async node =>
-        {
-            try
-            {
-                return await DescribeAsync(node, cancellationToken);
-            }
-            catch (IOException)
-            {
-                return [];
-            }
-        }));
+        var views = (await ReportAsync(cancellationToken)).Values.Select(r => r?.Cluster).OfType<ClusterView>().ToList();
         // If a node responds, only its own report counts, because the reports of other nodes can be outdated. Such a report may still list
         // a slot that the node gave away, but with a newer epoch that the node received for another slot.
-        var all = views.SelectMany(v => v).ToList();
-        var answering = all.Where(n => n.IsSelf).Select(n => n.Address).ToHashSet();
-        var owner = all.Where(n => n.IsPrimary && n.Serves(slot) && (n.IsSelf || !answering.Contains(n.Address))).MaxBy(n => n.Epoch)
+        var claims = views.SelectMany(v => v.Nodes).Where(n => n.Serves(slot) && (n.IsSelf || !views.Exists(v => v.ReporterId == n.Id)));
+        return topology.NodeAt(claims.MaxBy(n => n.Epoch)?.Address)
             ?? throw new InvalidOperationException($"No node that responds knows the primary of slot {slot}.");
-        return topology.NodeAt(owner.Address) ?? throw new InvalidOperationException(
-            $"The cluster reports a primary at {owner.Address}, which is not a node of the topology.");
     }
 
     /// <summary>
@@ -186,20 +129,20 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
     /// <exception cref="IOException">A node does not respond.</exception>
     public async Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken, int? keys = null)
     {
-        await using var source = await OpenAsync(from, cancellationToken, s_migration);
-        await using var target = await OpenAsync(to, cancellationToken);
+        await using var source = LinkTo(from, s_migration);
+        await using var target = LinkTo(to);
         var (sourceId, targetId) = ((string)(await source.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!,
             (string)(await target.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!);
-        await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", Text(slot), "IMPORTING", sourceId);
-        await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", Text(slot), "MIGRATING", targetId);
+        await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "IMPORTING", sourceId);
+        await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "MIGRATING", targetId);
         string[] login = topology.Options.Password is { } password ? ["AUTH", password] : [];
         var left = keys ?? int.MaxValue;
         while ((object?[])(await source.ExecuteAsync(
-            cancellationToken, "CLUSTER", "GETKEYSINSLOT", Text(slot), Text(Math.Min(left, KeysAtATime))))!
+            cancellationToken, "CLUSTER", "GETKEYSINSLOT", slot, Math.Min(left, KeysAtATime)))!
             is { Length: > 0 } some)
         {
-            await MigrateAsync(source, ["MIGRATE", to.Host, Text(to.Port), "", "0",
-                Text((int)s_migrationIdle.TotalMilliseconds), "REPLACE", .. login, "KEYS", .. some.Cast<string>()], cancellationToken);
+            await MigrateAsync(source, ["MIGRATE", to.Host, to.Port, "", "0",
+                (int)s_migrationIdle.TotalMilliseconds, "REPLACE", .. login, "KEYS", .. some.Cast<string>()], cancellationToken);
             left -= some.Length;
             if (left <= 0)
             {
@@ -216,8 +159,8 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
             {
                 await Task.Delay(s_look, cancellationToken);
             }
-            await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", Text(slot), "NODE", targetId);
-            await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", Text(slot), "NODE", targetId);
+            await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "NODE", targetId);
+            await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "NODE", targetId);
         }
         finally
         {
@@ -249,11 +192,43 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
         return moved;
     }
 
+    protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token)
+    {
+        var replies = await link.PipelineAsync(token, ["INFO", "replication"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]);
+        var server = ReplicationInfo.Parse((string)replies[0]!);
+        return new()
+        {
+            Server = server, ReplicasInSync = server.InSync.Count, Cluster = ClusterView.Parse((string)replies[1]!, node.Address.EndPoint),
+            IsClusterOk = NodeFields.OfInfo((string)replies[2]!).Find("cluster_state") == "ok",
+        };
+    }
+
+    /// <summary>Checks that every slot has a primary, that all nodes are connected and agree, and that every replica is in sync.</summary>
+    protected override string? Missing(IReadOnlyDictionary<RedisNode, RedisNodeReport> reports)
+    {
+        var first = topology.Nodes[0];
+        return FirstOf(topology.Nodes.Select(node => MissingNode(node, reports[node], reports[node].Cluster!)));
+
+        string? MissingNode(RedisNode node, RedisNodeReport report, ClusterView view)
+            => topology.Nodes.FirstOrDefault(n => !Knows(view, n)) is { } unknown ? $"{node.Name} does not know {unknown.Name}"
+                : view.Nodes.FirstOrDefault(n => n.IsFailed || n.Flags.Contains("fail?") || !n.IsConnected) is { } failing
+                    ? $"{node.Name} reports {failing.Name} as '{string.Join(',', failing.Flags)}'{(failing.IsConnected ? "" : ", disconnected")}"
+                : view.ServedSlots != KeySlot.Count ? $"{node.Name} knows the primaries of only {view.ServedSlots} of {KeySlot.Count} slots"
+                : !Roles(view).SequenceEqual(Roles(reports[first].Cluster!)) ? $"{node.Name} and {first.Name} report different roles or slots"
+                : !report.IsClusterOk ? $"{node.Name} does not report 'cluster_state:ok'"
+                : view.Nodes.Count(n => n.PrimaryId == view.ReporterId) is var replicas && report.ReplicasInSync < replicas
+                    ? $"{node.Name} has {report.ReplicasInSync} of {replicas} replicas in sync"
+                : Unlinked(node, report);
+
+        static IEnumerable<string> Roles(ClusterView view)
+            => view.Nodes.Select(n => $"{n.Id} {n.PrimaryId} {string.Join(',', n.Slots)}").Order(StringComparer.Ordinal);
+    }
+
     /// <summary>
     /// Runs one MIGRATE command at a time. A node is blocked while it sends keys, so two nodes that send keys to each other would both time
     /// out. Another process can still cause such a timeout, so the command is retried. REPLACE makes the retry safe.
     /// </summary>
-    private async Task MigrateAsync(RespConnection source, string[] command, CancellationToken cancellationToken)
+    private async Task MigrateAsync(NodeLink source, object[] command, CancellationToken cancellationToken)
     {
         for (var tries = 1; ; tries++)
         {
@@ -263,7 +238,7 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
                 await source.ExecuteAsync(cancellationToken, command);
                 return;
             }
-            catch (RespErrorException e) when (e.Message.StartsWith("IOERR", StringComparison.Ordinal) && tries < Migrations)
+            catch (RedisServerException e) when (e.HasCode("IOERR") && tries < Migrations)
             {
             }
             finally
@@ -274,45 +249,26 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
         }
     }
 
-    /// <summary>Runs one command on a node.</summary>
-    /// <param name="node">The node.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <param name="command">The command and its arguments.</param>
-    /// <exception cref="IOException">The node does not respond.</exception>
-    public Task<object?> ExecuteAsync(RedisNode node, CancellationToken cancellationToken, params string[] command)
-        => RespConnection.OnceAsync(Reach(node), topology.Options.Login, topology.Options.Tls, cancellationToken, command);
-
-    private Task<RespConnection> OpenAsync(RedisNode node, CancellationToken cancellationToken, TimeSpan? timeout = null)
-        => RespConnection.ConnectAsync(Reach(node), topology.Options.Login, topology.Options.Tls, cancellationToken, timeout);
-
-    private RedisAddress Reach(RedisNode node) => reachedAt?.Invoke(node) ?? node.Address;
-
     /// <summary>Assigns the slots. Each primary also gets its own epoch, so that the nodes have no conflicts to resolve.</summary>
-    private async Task AssignAsync(List<IReadOnlyList<RedisClusterNodeReport>> views, CancellationToken cancellationToken)
+    private async Task AssignAsync(List<ClusterView> views, CancellationToken cancellationToken)
     {
         foreach (var (i, primary) in topology.Primaries.Concat(topology.Spares).Index())
         {
-            var self = views[i].First(n => n.IsSelf);
+            var self = views[i].Self;
             if (self.Epoch == 0)
             {
-                await ExecuteAsync(primary, cancellationToken, "CLUSTER", "SET-CONFIG-EPOCH", Text(i + 1));
+                await ExecuteAsync(primary, cancellationToken, "CLUSTER", "SET-CONFIG-EPOCH", i + 1);
             }
             if (self.Slots.Count == 0 && i < topology.Primaries.Count)
             {
                 var slots = topology.SlotsOf(primary);
-                await ExecuteAsync(primary, cancellationToken, "CLUSTER", "ADDSLOTSRANGE", Text(slots.First), Text(slots.Last));
+                await ExecuteAsync(primary, cancellationToken, "CLUSTER", "ADDSLOTSRANGE", slots.First, slots.Last);
             }
         }
     }
 
-    private static async Task<long> EpochAsync(RespConnection node, string field, CancellationToken cancellationToken)
-    {
-        var info = (string)(await node.ExecuteAsync(cancellationToken, "CLUSTER", "INFO"))!;
-        return long.Parse(info.Split('\n').First(line => line.StartsWith(field, StringComparison.Ordinal)).Split(':')[1],
-            CultureInfo.InvariantCulture);
-    }
+    private static async Task<long> EpochAsync(NodeLink node, string field, CancellationToken cancellationToken)
+        => NodeFields.OfInfo((string)(await node.ExecuteAsync(cancellationToken, "CLUSTER", "INFO"))!).Number(field);
 
-    private static bool Knows(IReadOnlyList<RedisClusterNodeReport> view, RedisNode node) => view.Any(n => n.Address == node.Address);
-
-    private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
+    private static bool Knows(ClusterView view, RedisNode node) => view.Nodes.Any(n => node.Address.EndPoint.Equals(n.Address));
 }

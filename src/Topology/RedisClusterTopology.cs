@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace AspireRedis.Topology;
 
 /// <summary>
@@ -191,5 +193,5 @@ public sealed class RedisClusterTopology : INodeLayout
 
     /// <summary>Returns the node at an address that the cluster reports; null if there is none.</summary>
     /// <param name="address">The address.</param>
-    public RedisNode? NodeAt(RedisAddress address) => Nodes.FirstOrDefault(n => n.Address == address);
+    public RedisNode? NodeAt(EndPoint? address) => Nodes.FirstOrDefault(n => n.Address.EndPoint.Equals(address));
 }

@@ -5,8 +5,6 @@ namespace AspireRedis.Topology;
 /// <param name="Password">The password.</param>
 internal sealed record RedisLogin(string? User, string Password)
 {
-    public string[] Command => User is null ? ["AUTH", Password] : ["AUTH", User, Password];
-
     /// <summary>Gets the credentials as a suffix for a connection string, with a leading comma.</summary>
     public string Suffix => User is null ? $",password={Password}" : $",user={User},password={Password}";
 

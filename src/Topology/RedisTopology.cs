@@ -165,7 +165,7 @@ public sealed class RedisTopology : INodeLayout
     /// <summary>Returns the node at an address that a Sentinel reports.</summary>
     /// <param name="address">The address.</param>
     /// <returns>The node; null if there is none at this address.</returns>
-    public RedisNode? NodeAt(RedisAddress address) => Nodes.FirstOrDefault(n => n.Address == address);
+    public RedisNode? NodeAt(EndPoint? address) => Nodes.FirstOrDefault(n => n.Address.EndPoint.Equals(address));
 
     /// <summary>Returns a node's directory, which contains its configuration and data.</summary>
     /// <param name="node">The node.</param>

@@ -20,8 +20,8 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
     {
         var shards = Cluster.Topology.Nodes.GroupBy(RedisClusterTopology.ShardOf).ToArray();
         var nodes = shards[fault.Target % shards.Length];
-        var reports = await new RedisClusterProbe(Cluster.Topology).ReportAsync(cancellationToken);
-        var primary = RedisClusterProbe.PrimaryOf(nodes.Key, reports)
+        var reports = await Cluster.Control.ReportAsync(cancellationToken);
+        var primary = RedisClusterControl.PrimaryOf(nodes.Key, reports)
             ?? throw new InvalidOperationException("The shard's primary does not respond.");
         return (primary, [.. nodes.Where(n => n != primary)]);
     }
@@ -104,7 +104,7 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
             {
                 await control.ExecuteAsync(other, actions.CancellationToken, "CLUSTER", "FORGET", id);
             }
-            catch (RespErrorException)
+            catch (RedisServerException)
             {
                 // The node has already forgotten the old ID.
             }
@@ -112,7 +112,7 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
         await control.ExecuteAsync(others[0], actions.CancellationToken, "CLUSTER", "MEET", node.Host,
             $"{node.Port}", $"{Cluster.Topology.BusPortOf(node)}");
         await Poll.UntilAsync(
-            async token => (await control.DescribeAsync(node, token)).Any(n => n.Id == primaryId && n.IsLinked)
+            async token => (await control.DescribeAsync(node, token)).Nodes.Any(n => n.Id == primaryId && n.IsConnected)
                 && await control.ExecuteAsync(node, token, "CLUSTER", "REPLICATE", primaryId) is "OK" ? null : "not yet",
             ShopUnderTest.RecoveryBound, $"{node.Name} follows {primary!.Name}", actions.CancellationToken);
 
@@ -124,7 +124,7 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
     /// <summary>Returns the primary of the node's shard if it is another node; otherwise, null.</summary>
     private async Task<RedisNode?> FindOtherPrimaryAsync(RedisNode node, CancellationToken cancellationToken)
     {
-        var reports = await new RedisClusterProbe(Cluster.Topology).ReportAsync(cancellationToken);
+        var reports = await Cluster.Control.ReportAsync(cancellationToken);
         return Cluster.Topology.Nodes.FirstOrDefault(n => n != node && RedisClusterTopology.ShardOf(n) == RedisClusterTopology.ShardOf(node)
             && reports[n] is { IsPrimary: true, Slots.Count: > 0 });
     }
@@ -168,16 +168,16 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
 
     private async Task<int[]> SlotsAsync(RedisNode primary, CancellationToken cancellationToken)
     {
-        var served = (await Cluster.Control.DescribeAsync(primary, cancellationToken)).First(n => n.IsSelf);
+        var served = (await Cluster.Control.DescribeAsync(primary, cancellationToken)).Self;
         var tags = Enumerable.Range(0, Shop.Partitions.Orders.Count)
             .SelectMany(i => new[] { Shop.Partitions.Orders.TagOf(i), Shop.Partitions.Products.TagOf(i) });
         return [.. tags.Select(tag => KeySlot.Of(tag)).Where(served.Serves)
-            .Concat(served.Slots.SelectMany(r => Enumerable.Range(r.First, r.Count))).Distinct().Take(SlotsToMove)];
+            .Concat(served.Slots.SelectMany(r => Enumerable.Range(r.First, r.Last - r.First + 1))).Distinct().Take(SlotsToMove)];
     }
 
     private async Task<RedisKey> KeyOfAsync(RedisNode primary, CancellationToken cancellationToken)
     {
-        var served = (await Cluster.Control.DescribeAsync(primary, cancellationToken)).First(n => n.IsSelf);
+        var served = (await Cluster.Control.DescribeAsync(primary, cancellationToken)).Self;
         return KeySlot.AnyKey(served.Serves);
     }
 }

@@ -111,8 +111,8 @@ internal sealed class BackupDrill(RegionDrillOptions options, string directory, 
         {
             foreach (var server in topology.Servers)
             {
-                var info = (string)(await RespConnection.OnceAsync(
-                    server.Address, topology.Options.Login, topology.Options.Tls, cancellationToken, "INFO", "replication"))!;
+                var info = (string)(await server.Address.ExecuteAsync(
+                    topology.Options.Login, topology.Options.Tls, cancellationToken, "INFO", "replication"))!;
                 offsets.Add($"{server.Address}", info.Split("\r\n").First(l => l.StartsWith("master_repl_offset:", StringComparison.Ordinal)));
             }
         }

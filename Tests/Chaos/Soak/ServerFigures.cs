@@ -1,5 +1,7 @@
 using System.Globalization;
 using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
 using AspireRedis.Topology;
 
@@ -23,8 +25,7 @@ internal readonly record struct ServerFigures(double Connections, double Kept, d
         {
             var infos = await Task.WhenAll(topology.Servers.Select(async server =>
             {
-                await using var connection = await RespConnection.ConnectAsync(
-                    server.Address, topology.Options.Login, topology.Options.Tls, cancellationToken);
+                await using var connection = server.Address.Link(topology.Options.Login, topology.Options.Tls);
                 var info = ((string)(await connection.ExecuteAsync(cancellationToken, "INFO"))!)
                     .Split("\r\n").Select(l => l.Split(':', 2)).Where(l => l.Length == 2).ToDictionary(l => l[0], l => l[1]);
                 var isPrimary = info["role"] == "master";
@@ -43,13 +44,13 @@ internal readonly record struct ServerFigures(double Connections, double Kept, d
                 primary.Groups.Sum(g => g.Consumers),
                 primary.Groups.Sum(g => g.Backlog));
         }
-        catch (IOException)
+        catch (Exception e) when (e.IsRedisError())
         {
             return null;
         }
     }
 
-    private static async Task<IReadOnlyList<(long Consumers, long Backlog)>> GroupsAsync(RespConnection connection,
+    private static async Task<IReadOnlyList<(long Consumers, long Backlog)>> GroupsAsync(NodeLink connection,
         CancellationToken cancellationToken)
     {
         var all = new List<(long Consumers, long Backlog)>();

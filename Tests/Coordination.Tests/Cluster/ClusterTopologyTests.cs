@@ -43,7 +43,8 @@ public sealed class ClusterTopologyTests
 
         Assert.Superset(new HashSet<string>
         {
-            "port 7002", "cluster-port 7003", "cluster-enabled yes", "cluster-node-timeout 1500", "cluster-require-full-coverage no",
+            $"port {topology.Primaries[1].Port}", $"cluster-port {topology.BusPortOf(topology.Primaries[1])}",
+            "cluster-enabled yes", "cluster-node-timeout 1500", "cluster-require-full-coverage no",
             "cluster-announce-ip 127.0.0.1", "requirepass secret", "masteruser repl", "appendonly yes", "dir /data",
         }, lines.ToHashSet());
         Assert.Equal("maxmemory 100mb", lines[^1]);

@@ -154,8 +154,8 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis) : IClassFixtu
         await Eventually.HoldsAsync(() => CountAsync(writer), "the other replica's acknowledgement is enough", s_bound);
 
         await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
-        await Eventually.TrueAsync(async () => ReplicationState.Of(NodeFields.OfInfo(
-            (await client.Shard.InfoAsync("replication", default)).Info)).Replicas == 2, "the replica is connected again");
+        await Eventually.TrueAsync(async () => ReplicationInfo.Parse(
+            (await client.Shard.InfoAsync("replication", default)).Info).InSync.Count == 2, "the replica is connected again");
         await Eventually.HoldsAsync(() => CountAsync(writer), "both replicas acknowledge writes", s_bound);
         replica.Freeze();
 

@@ -51,8 +51,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis) : IClassFixture<
             () => client.Deployment.EvaluateAsync(s_count, [$"{ChannelPrefix}followed:after"], []), "a write succeeds");
         Assert.False(await old.Database.KeyExistsAsync($"{ChannelPrefix}followed:after"));
         Assert.True(await client.Database.KeyExistsAsync($"{ChannelPrefix}followed:after"));
-        Assert.DoesNotContain(await ClientsAsync(old), name => name.StartsWith(Name, StringComparison.Ordinal)
-            && !name.EndsWith(":probe", StringComparison.Ordinal));
+        Assert.DoesNotContain(await ClientsAsync(old), name => name.StartsWith(Name, StringComparison.Ordinal));
 
         await Eventually.TrueAsync(() => telemetry.FailoversFrom($"{before.Address}").Any(), "the failover is recorded as a span", s_bound);
         var span = telemetry.FailoversFrom($"{before.Address}").First();
@@ -91,8 +90,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis) : IClassFixture<
             configure: o => o.AbortOnConnectFail = false);
         redis.Redis[before].Thaw();
         await Eventually.TrueAsync(async () => (await old.Database.PingAsync()) > TimeSpan.Zero, "the old primary responds again");
-        Assert.DoesNotContain(await ClientsAsync(old), name => name.StartsWith(Name, StringComparison.Ordinal)
-            && !name.EndsWith(":probe", StringComparison.Ordinal));
+        Assert.DoesNotContain(await ClientsAsync(old), name => name.StartsWith(Name, StringComparison.Ordinal));
         await writer.EvaluateAsync(s_count, ["paused:after"], [], Durability.Replica, default);
         Assert.Equal(2, (int)await client.Database.StringGetAsync("paused:after"));
         Assert.Equal(1, (int)await client.Database.StringGetAsync("paused"));
@@ -165,8 +163,8 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis) : IClassFixture<
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Eventually.TrueAsync(async () => await client.Database.PingAsync() > TimeSpan.Zero, "the client is connected");
 
-        Assert.Equal(Node(redis.Redis.Topology.NodeAt((await redis.Redis.CurrentPrimaryAsync()).Address)!), client.Shard.EndPoint);
-        Assert.False(await client.Shard.Follower!.HasQuorumAsync());
+        Assert.Equal(Node(await redis.Redis.CurrentPrimaryAsync()), client.Shard.EndPoint);
+        await Eventually.TrueAsync(() => client.Shard.Follower!.HasQuorum() == false, "the last Sentinel reports that it has no quorum");
     }
 
     [Fact]

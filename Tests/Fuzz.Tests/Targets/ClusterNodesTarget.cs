@@ -23,13 +23,5 @@ internal sealed class ClusterNodesTarget : IFuzzTarget
         {
             // The expected exception for an invalid reply.
         }
-        try
-        {
-            RedisClusterNodeReport.ParseAll(text, new RedisAddress("127.0.0.1", 7001));
-        }
-        catch (IOException)
-        {
-            // The hosting package throws this exception for an invalid reply.
-        }
     }
 }

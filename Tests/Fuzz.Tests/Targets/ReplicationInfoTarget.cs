@@ -12,24 +12,7 @@ internal sealed class ReplicationInfoTarget : IFuzzTarget
 
     public void Read(byte[] input)
     {
-        var text = Encoding.UTF8.GetString(input);
-        Action[] readers =
-        [
-            () => ReplicationInfo.Common(ReplicationInfo.Parse(text), ReplicationInfo.Parse(text)),
-            () => ReplicationHistory.Parse(text),
-            () => _ = NodeFields.OfInfo(text).Replicas.Select(r => r.Seconds("lag")).ToList(),
-            () => RedisNodeReport.OfServer(text),
-        ];
-        foreach (var read in readers)
-        {
-            try
-            {
-                read();
-            }
-            catch (IOException)
-            {
-                // The expected exception for an invalid reply.
-            }
-        }
+        var info = ReplicationInfo.Parse(Encoding.UTF8.GetString(input));
+        _ = (ReplicationInfo.Common(info, info), info.Lag, info.LagBytes);
     }
 }

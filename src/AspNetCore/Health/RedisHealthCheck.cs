@@ -53,8 +53,7 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
             var ping = server.PingAsync();
             var role = server.RoleAsync();
             var follower = primary.Follower is { Primary: not null } following ? following : null;
-            var quorum = follower?.HasQuorumAsync() ?? Task.FromResult<bool?>(null);
-            await Task.WhenAll(ping, role, quorum).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
+            await Task.WhenAll(ping, role).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
             data["role"] = (await role.ConfigureAwait(false)).Value;
             if (await role.ConfigureAwait(false) is not Role.Master master)
             {
@@ -67,9 +66,10 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
                 return HealthCheckResult.Healthy($"{node} is the primary, with {replicas} replicas.", data);
             }
             data["sentinels"] = follower.ReachableSentinels;
-            data["quorum"] = await quorum.ConfigureAwait(false) == true;
+            var hasQuorum = follower.HasQuorum() == true;
+            data["quorum"] = hasQuorum;
             return replicas == 0 ? HealthCheckResult.Degraded($"{node} is the primary and has no replica.", data: data)
-                : await quorum.ConfigureAwait(false) != true
+                : !hasQuorum
                 ? HealthCheckResult.Degraded($"{node} is the primary, but a failover is impossible: the Sentinels have no quorum or are "
                     + "in TILT mode, or all replicas have priority 0.", data: data)
                 : HealthCheckResult.Healthy(

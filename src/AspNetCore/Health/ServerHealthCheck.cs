@@ -63,10 +63,10 @@ internal sealed class ServerHealthCheck(
         {
             yield return $"has {Size(free)} left on its disk";
         }
-        if (reading.Replication.Replicas < (limits.MinReplicas ?? reading.MostReplicas))
+        if (reading.Replication.InSync.Count < (limits.MinReplicas ?? reading.MostReplicas))
         {
             yield return string.Create(CultureInfo.InvariantCulture,
-                $"has {reading.Replication.Replicas} of {limits.MinReplicas ?? reading.MostReplicas} replicas");
+                $"has {reading.Replication.InSync.Count} of {limits.MinReplicas ?? reading.MostReplicas} replicas");
         }
         if (reading.Replication.Lag > limits.MaxReplicaLag)
         {
@@ -78,7 +78,7 @@ internal sealed class ServerHealthCheck(
 
     private static string Describe(ServerReading reading)
         => $"memory {Size(reading.Memory)}" + (reading.MaxMemory > 0 ? $" of {Size(reading.MaxMemory)}" : "")
-            + string.Create(CultureInfo.InvariantCulture, $", replicas {reading.Replication.Replicas}")
+            + string.Create(CultureInfo.InvariantCulture, $", replicas {reading.Replication.InSync.Count}")
             + (reading.FreeDisk is { } free ? $", disk {Size(free)} free" : "");
 
     private static string Size(long bytes) => string.Create(CultureInfo.InvariantCulture, $"{bytes / (1024.0 * 1024):0.0} MB");

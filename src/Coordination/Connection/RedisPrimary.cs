@@ -445,7 +445,7 @@ internal sealed class RedisPrimary(
         }
 
         async Task LookAsync()
-            => _diagnosis = await NodeConnection.DiagnoseAsync(options(), connection.GetEndPoints()[0], CancellationToken.None)
+            => _diagnosis = await NodeLink.DiagnoseAsync(options(), connection.GetEndPoints()[0], CancellationToken.None)
                 .ConfigureAwait(false);
     }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
 
@@ -49,9 +50,9 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             return;
         }
         var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
-        var replicas = NodeFields.OfInfo(info).Replicas.Where(replica => replica["state"] == "online").ToList();
+        var replicas = ReplicationInfo.Parse(info).InSync;
         // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT blocks all callers.
-        if (replicas is [var listed] && listed["ip"] == "0.0.0.0"
+        if (replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any)
             ? await _hidden.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false) : replicas.Count > 0)
         {
             _hasReplicas = true;

@@ -32,18 +32,9 @@ internal sealed class DeploymentInspector(RedisDeployment deployment) : IDeploym
     private static async Task<DeploymentStatus> DescribeAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var (node, info) = await primary.InfoAsync("replication", cancellationToken).ConfigureAwait(false);
-        return new DeploymentStatus(NameOf(node), Replicas(NodeFields.OfInfo(info)), primary.Follower?.ReachableSentinels,
-            primary.Route?.Observer.Last);
-    }
-
-    private static IReadOnlyList<ReplicaStatus> Replicas(NodeFields info)
-    {
-        var offset = info.FindNumber("master_repl_offset") ?? 0;
-        return [.. info.Replicas.Select(r => new ReplicaStatus(
-            // IPv6 addresses need brackets, like the address of the primary.
-            NameOf(NodeAddress.Parse(r["ip"], r["port"])), r["state"] == "online",
-            Math.Max(0, offset - r.Number("offset")), r.Seconds("lag")))
-            .OrderBy(r => r.Address, StringComparer.Ordinal)];
+        var replicas = ReplicationInfo.Parse(info).Replicas.Select(r => new ReplicaStatus(NameOf(r.Node), r.IsOnline, r.LagBytes, r.Lag));
+        return new DeploymentStatus(NameOf(node), [.. replicas.OrderBy(r => r.Address, StringComparer.Ordinal)],
+            primary.Follower?.ReachableSentinels, primary.Route?.Observer.Last);
     }
 
     private static string NameOf(EndPoint? node) => node is null ? "" : EndPointCollection.ToString(node);

@@ -87,10 +87,10 @@ internal sealed class ServerMonitor(
             {
                 s_backupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
             }
-            LogReplicas(primary, reading.Replication.Replicas);
+            LogReplicas(primary, reading.Replication.InSync.Count);
             if (primary.Follower is { Primary: not null } follower)
             {
-                await CheckQuorumAsync(follower).ConfigureAwait(false);
+                CheckQuorum(follower);
             }
         }
     }
@@ -132,8 +132,8 @@ internal sealed class ServerMonitor(
         {
             s_disk.Record(free, tags);
         }
-        FailoverMetrics.Replicas.Record(reading.Replication.Replicas, tags);
-        if (reading.Replication.Replicas > 0)
+        FailoverMetrics.Replicas.Record(reading.Replication.InSync.Count, tags);
+        if (reading.Replication.InSync.Count > 0)
         {
             FailoverMetrics.Lag.Record(reading.Replication.Lag.TotalSeconds, tags);
             FailoverMetrics.LagBytes.Record(reading.Replication.LagBytes, tags);
@@ -151,10 +151,10 @@ internal sealed class ServerMonitor(
         _replicas[primary.Index] = replicas;
     }
 
-    private async Task CheckQuorumAsync(PrimaryFollower follower)
+    private void CheckQuorum(PrimaryFollower follower)
     {
         FailoverMetrics.Sentinels.Record(follower.ReachableSentinels, _tags);
-        var quorum = await follower.HasQuorumAsync().ConfigureAwait(false) == true;
+        var quorum = follower.HasQuorum() == true;
         FailoverMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
         if (!quorum && _quorum != false)
         {

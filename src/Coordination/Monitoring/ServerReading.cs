@@ -36,8 +36,8 @@ internal sealed record ServerReading
         FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
         FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address) && info.Find("process_id") is { } process
             ? LocalServer.DiskOf(process)?.Free : null;
-        Replication = ReplicationState.Of(info);
-        MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.Replicas);
+        Replication = ReplicationInfo.Parse(reply);
+        MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.InSync.Count);
         (Evicted, Rejected) = (Number("evicted_keys"), Number("rejected_connections"));
         // A restarted server counts from 0 again.
         var same = before is not null && before.RunId == RunId ? before : this;
@@ -69,7 +69,7 @@ internal sealed record ServerReading
     /// <summary>The free space on the disk that stores the data, in bytes; null if it is not known.</summary>
     public long? FreeDisk { get; init; }
 
-    public ReplicationState Replication { get; }
+    public ReplicationInfo Replication { get; }
 
     /// <summary>The highest number of in-sync replicas that this process has seen.</summary>
     public int MostReplicas { get; }

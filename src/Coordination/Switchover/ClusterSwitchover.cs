@@ -158,14 +158,13 @@ public sealed class ClusterSwitchover
             throw new SwitchoverException(
                 $"Node {other.ReporterId} does not report {owner} as a primary. Try again in a moment.");
         }
-        var primary = own.Nodes.First(n => n.IsSelf) is { Address: not null } self ? self
+        var primary = own.Self is { Address: not null } self ? self
             : throw new SwitchoverException("The primary does not know its own address.");
-        var offset = (long)(await RoleAsync(links[primary.Address!], cancellationToken).ConfigureAwait(false))[1]!;
+        var offset = (await NodeRole.ReadAsync(links[primary.Address!], cancellationToken).ConfigureAwait(false)).Offset;
         var best = ((ClusterNodeState? Node, long Offset))(null, -1);
         foreach (var replica in own.Nodes.Where(n => n.PrimaryId == owner && !n.IsFailed && !n.IsUnknown))
         {
-            var role = await RoleAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
-            var (isLinked, reached) = role[0] is "slave" ? (role[3] is "connected", (long)role[4]!) : (false, 0);
+            var (_, isLinked, reached, _) = await NodeRole.ReadAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
             if (!isLinked || offset - reached > PlannedSwitchoverOptions.MaxLagBytes)
             {
                 throw new SwitchoverException(
@@ -207,13 +206,10 @@ public sealed class ClusterSwitchover
         }
     }
 
-    private static async Task<object?[]> RoleAsync(NodeLink link, CancellationToken cancellationToken)
-        => (object?[])(await link.ExecuteAsync(cancellationToken, "ROLE").ConfigureAwait(false))!;
-
     private static async Task PromotedAsync(NodeLink replica)
     {
         var asked = Stopwatch.GetTimestamp();
-        while ((await RoleAsync(replica, CancellationToken.None).ConfigureAwait(false))[0] is not "master")
+        while (!(await NodeRole.ReadAsync(replica).ConfigureAwait(false)).IsPrimary)
         {
             if (Stopwatch.GetElapsedTime(asked) > s_promotion)
             {
@@ -235,8 +231,7 @@ public sealed class ClusterSwitchover
         {
             var views = (await Task.WhenAll(links.Values.Select(l => AskAsync(l, CancellationToken.None)))
                 .ConfigureAwait(false)).OfType<ClusterView>().ToList();
-            var other = views.Find(v => !v.Nodes.Any(n => n.Id == promoted.Id && n.IsPrimary
-                && n.Slots.Any(r => slot >= r.First && slot <= r.Last)));
+            var other = views.Find(v => !v.Nodes.Any(n => n.Id == promoted.Id && n.Serves(slot)));
             if (other is null && views.Exists(v => v.ReporterId == former.Id))
             {
                 return;
@@ -244,7 +239,7 @@ public sealed class ClusterSwitchover
             if (Stopwatch.GetElapsedTime(began) > PlannedSwitchoverOptions.AgreementTimeout)
             {
                 var missing = other is null ? $"{former.Name}, the old primary, does not answer"
-                    : $"{other.Nodes.First(n => n.IsSelf).Name} does not report it as the primary";
+                    : $"{other.Self.Name} does not report it as the primary";
                 throw new SwitchoverException($"{promoted.Name} was promoted, but {missing}.", promoted: true);
             }
             await Task.Delay(10 * s_look, CancellationToken.None).ConfigureAwait(false);

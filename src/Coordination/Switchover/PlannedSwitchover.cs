@@ -74,16 +74,16 @@ public sealed class PlannedSwitchover
         using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis switchover", ActivityKind.Client);
         activity?.SetTag("db.system.name", "redis");
         var began = Stopwatch.GetTimestamp();
-        var links = new List<SentinelLink>();
-        var probes = new List<NodeProbe>();
+        var links = new List<SentinelMonitor>();
+        var probes = new List<NodeLink>();
         try
         {
             var majority = await FindSentinelsAsync(links).ConfigureAwait(false);
-            var (from, sentinel) = await FindPrimaryAsync(links, majority).ConfigureAwait(false);
+            var (from, sentinel) = FindPrimary(links, majority);
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
-            var primary = await OpenAsync(from, probes, cancellationToken).ConfigureAwait(false);
+            var primary = LinkTo(from, probes);
             var replicas = await FindReplicasAsync(primary, options, probes, cancellationToken).ConfigureAwait(false);
-            var canary = await NodeConnection.OpenAsync(from, reachedAt: null, _options, s_probe, cancellationToken).ConfigureAwait(false);
+            var canary = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
             await using var canaryScope = canary.ConfigureAwait(false);
             var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
                 .ConfigureAwait(false);
@@ -120,14 +120,13 @@ public sealed class PlannedSwitchover
 
     /// <summary>Connects to the configured Sentinels, and to all others that they report.</summary>
     /// <returns>The number of Sentinels that form a majority.</returns>
-    private async Task<int> FindSentinelsAsync(List<SentinelLink> links)
+    private async Task<int> FindSentinelsAsync(List<SentinelMonitor> links)
     {
         var roster = new SentinelRoster();
         var left = _options.EndPoints.ToList();
         while (left.Count > 0)
         {
-            var opened = await Task.WhenAll(left.Select(e => SentinelLink.OpenAsync(_options, e, _service, _options.Tunnel,
-                static (_, _, _) => { }))).ConfigureAwait(false);
+            var opened = left.ConvertAll(node => new SentinelMonitor(_options, node, _service, onMessage: null));
             links.AddRange(opened);
             await Task.WhenAll(opened.Select(l => l.RefreshAsync())).ConfigureAwait(false);
             roster.Refresh([.. links.Where(l => l.View is not null).Select(l => (l.Node, l.View!))], TimeSpan.Zero);
@@ -136,7 +135,7 @@ public sealed class PlannedSwitchover
         return roster.Majority;
     }
 
-    private static async Task<(EndPoint Primary, SentinelLink Sentinel)> FindPrimaryAsync(List<SentinelLink> links, int majority)
+    private static (EndPoint Primary, SentinelMonitor Sentinel) FindPrimary(List<SentinelMonitor> links, int majority)
     {
         var answered = links.Where(l => l.View is not null).DistinctBy(l => l.View!.Id).ToArray();
         if (answered.Length < majority)
@@ -158,38 +157,29 @@ public sealed class PlannedSwitchover
         }
         // The other Sentinels ignore a promotion by a Sentinel with an older epoch. A Sentinel in TILT mode would delay the promotion by
         // half a minute.
-        var able = Array.FindAll(answered, l => l.View!.Epoch == newest.View!.Epoch);
-        var can = await Task.WhenAll(able.Select(l => l.CanFailOverAsync())).ConfigureAwait(false);
-        return Array.IndexOf(can, true) is >= 0 and var first
-            ? (newest.View!.Primary, able[first])
+        return Array.Find(answered, l => l.View!.Epoch == newest.View!.Epoch && l.View.Obstacle is null) is { } able
+            ? (newest.View!.Primary, able)
             : throw new SwitchoverException("No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
     }
 
-    private async Task<List<NodeProbe>> FindReplicasAsync(NodeProbe primary, PlannedSwitchoverOptions options, List<NodeProbe> probes,
+    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, PlannedSwitchoverOptions options, List<NodeLink> probes,
         CancellationToken cancellationToken)
     {
-        var role = await primary.Database.ExecuteAsync("ROLE").ConfigureAwait(false);
-        if ((string?)role[0] != "master")
+        var role = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
+        if (!role.IsPrimary)
         {
             throw new SwitchoverException($"{Text(primary.Node)} is no longer the primary. Try again.");
         }
-        var replicas = new List<NodeProbe>();
-        foreach (var replica in (RedisResult[])role[2]!)
-        {
-            if (NodeAddress.Parse((string?)replica[0], (string?)replica[1]) is { } node)
-            {
-                replicas.Add(await OpenAsync(node, probes, cancellationToken).ConfigureAwait(false));
-            }
-        }
+        var replicas = role.Replicas.Select(node => LinkTo(node, probes)).ToList();
         if (replicas.Count == 0)
         {
             throw new SwitchoverException($"{Text(primary.Node)} has no replica that could replace it.");
         }
         foreach (var replica in replicas)
         {
-            var (isPrimary, isLinked, offset) = await replica.RoleAsync().ConfigureAwait(false);
-            var lag = (await primary.RoleAsync().ConfigureAwait(false)).Offset - offset;
-            if (isPrimary || !isLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
+            var (_, isLinked, offset, _) = await NodeRole.ReadAsync(replica, cancellationToken).ConfigureAwait(false);
+            var lag = (await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false)).Offset - offset;
+            if (!isLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
             {
                 throw new SwitchoverException(
                     $"Replica {Text(replica.Node)} is not ready: {(isLinked ? $"{lag} bytes behind" : "not in sync")}.");
@@ -202,13 +192,14 @@ public sealed class PlannedSwitchover
     /// Writes the switchover key. The key announces the switchover to clients, and the new primary receives it through replication. The
     /// key is also a lock. Without it, a second switchover could end the write pause of the first.
     /// </summary>
-    private static async Task AnnounceAsync(NodeProbe primary, string announcement, TimeSpan expiry)
+    private static async Task AnnounceAsync(NodeLink primary, string announcement, long expiry)
     {
         // Any other value is left over from an earlier switchover and can be overwritten.
         // GET comes before SET, so that a refused switchover does not reset the key's expiry.
-        if (await primary.Database.StringGetAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false) == announcement
-            || await primary.Database.StringSetAndGetAsync(PrimaryFollower.SwitchoverKey, announcement, expiry)
-                .ConfigureAwait(false) == announcement)
+        const string Key = PrimaryFollower.SwitchoverKey;
+        if (announcement.Equals(await primary.ExecuteAsync(CancellationToken.None, "GET", Key).ConfigureAwait(false))
+            || announcement.Equals(await primary.ExecuteAsync(CancellationToken.None, "SET", Key, announcement, "PX", expiry, "GET")
+                .ConfigureAwait(false)))
         {
             throw new SwitchoverException(
                 $"Another switchover is already replacing the primary {Text(primary.Node)}. Try again in a moment.");
@@ -219,12 +210,12 @@ public sealed class PlannedSwitchover
     /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that writes stayed paused
     /// until the old primary had become a replica. Otherwise, the pause expired, someone ended it, or the server failed.
     /// </summary>
-    private static async Task<bool> WasRejectedByReplicaAsync(NodeConnection canary, TimeSpan bound)
+    private static async Task<bool> WasRejectedByReplicaAsync(RespStream canary, TimeSpan bound)
     {
         using var deadline = new CancellationTokenSource(bound);
         try
         {
-            await canary.Stream.ReadAsync(deadline.Token).ConfigureAwait(false);
+            await canary.ReadAsync(deadline.Token).ConfigureAwait(false);
             return false;
         }
         catch (Exception e) when (e is OperationCanceledException || e.IsRedisError())
@@ -233,29 +224,29 @@ public sealed class PlannedSwitchover
         }
     }
 
-    private async Task<(NodeProbe To, TimeSpan Paused)> SwitchAsync(
-        SentinelLink sentinel, NodeProbe primary, NodeConnection canary, List<NodeProbe> replicas, PlannedSwitchoverOptions options,
+    private async Task<(NodeLink To, TimeSpan Paused)> SwitchAsync(
+        SentinelMonitor sentinel, NodeLink primary, RespStream canary, List<NodeLink> replicas, PlannedSwitchoverOptions options,
         Activity? activity, CancellationToken cancellationToken)
     {
         var longest = (long)options.MaxPause.TotalMilliseconds;
         // The address alone is not sufficient, because a server can become the primary again before the key of its last switchover expires.
         var announcement = FormattableString.Invariant($"{Text(primary.Node)} {sentinel.View!.Epoch}");
-        await AnnounceAsync(primary, announcement, TimeSpan.FromMilliseconds((2 * longest) + 10_000)).ConfigureAwait(false);
+        await AnnounceAsync(primary, announcement, (2 * longest) + 10_000).ConfigureAwait(false);
         var paused = Stopwatch.GetTimestamp();
-        NodeProbe? promoted = null;
+        NodeLink? promoted = null;
         try
         {
             // The pause ends automatically, even if this process fails. The promotion must happen before that. Otherwise, the old primary
             // would accept writes and lose them.
-            await primary.Database.ExecuteAsync("CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
+            await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
             // The canary changes nothing, even if the server accepts it.
-            await canary.Stream.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
+            await canary.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
                 .ConfigureAwait(false);
-            var offset = (await primary.RoleAsync().ConfigureAwait(false)).Offset;
+            var offset = (await NodeRole.ReadAsync(primary, CancellationToken.None).ConfigureAwait(false)).Offset;
             foreach (var replica in replicas)
             {
-                while ((await replica.RoleAsync().ConfigureAwait(false)).Offset < offset)
+                while ((await NodeRole.ReadAsync(replica, CancellationToken.None).ConfigureAwait(false)).Offset < offset)
                 {
                     ThrowIfTooLate($"replica {Text(replica.Node)} did not catch up");
                     await Task.Delay(s_look, cancellationToken).ConfigureAwait(false);
@@ -266,14 +257,14 @@ public sealed class PlannedSwitchover
             cancellationToken.ThrowIfCancellationRequested();
             try
             {
-                await sentinel.FailOverAsync().ConfigureAwait(false);
+                await sentinel.Link.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", _service).ConfigureAwait(false);
             }
             catch (RedisServerException e)
             {
                 throw new SwitchoverException(
                     $"Sentinel {Text(sentinel.Node)} refused to promote a replica: {e.Message}", promoted: false, e);
             }
-            catch (Exception e) when (RedisFailure.Of(e) == RedisFailureKind.Unknown)
+            catch (Exception e) when (e is IOException or TimeoutException)
             {
                 _logger.LogWarning("Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
                     Text(sentinel.Node), e.Message);
@@ -319,18 +310,18 @@ public sealed class PlannedSwitchover
         }
     }
 
-    private static async Task<NodeProbe?> FindPromotedAsync(List<NodeProbe> replicas)
+    private static async Task<NodeLink?> FindPromotedAsync(List<NodeLink> replicas)
     {
         foreach (var replica in replicas)
         {
             try
             {
-                if (await replica.IsPrimaryAsync().ConfigureAwait(false))
+                if ((await NodeRole.ReadAsync(replica).ConfigureAwait(false)).IsPrimary)
                 {
                     return replica;
                 }
             }
-            catch (Exception e) when (RedisFailure.Of(e) != RedisFailureKind.Final)
+            catch (Exception e) when (e is TimeoutException || RedisFailure.Of(e) != RedisFailureKind.Final)
             {
                 // A replica closes all connections when it is promoted. The next call checks it again.
             }
@@ -338,17 +329,12 @@ public sealed class PlannedSwitchover
         return null;
     }
 
-    private async Task DemoteAsync(NodeProbe former, NodeProbe promoted)
+    private async Task DemoteAsync(NodeLink former, NodeLink promoted)
     {
-        var (host, port) = promoted.Node switch
-        {
-            IPEndPoint ip => (ip.Address.ToString(), ip.Port),
-            DnsEndPoint name => (name.Host, name.Port),
-            _ => throw new SwitchoverException($"Unsupported endpoint type: {promoted.Node}.", promoted: true),
-        };
+        var (host, port) = NodeAddress.HostAndPort(promoted.Node);
         try
         {
-            await former.Database.ExecuteAsync("REPLICAOF", host, port).ConfigureAwait(false);
+            await former.ExecuteAsync(CancellationToken.None, "REPLICAOF", host, port).ConfigureAwait(false);
         }
         catch (Exception e) when (e.IsRedisError())
         {
@@ -362,11 +348,11 @@ public sealed class PlannedSwitchover
     /// it restarted before Sentinel noticed the new role.
     /// </summary>
     /// <remarks>Call this after writes have resumed, because it waits for the disk. The switchover succeeds even if this fails.</remarks>
-    private async Task KeepRoleAsync(NodeProbe former)
+    private async Task KeepRoleAsync(NodeLink former)
     {
         try
         {
-            await former.Database.ExecuteAsync("CONFIG", "REWRITE").ConfigureAwait(false);
+            await former.ExecuteAsync(CancellationToken.None, "CONFIG", "REWRITE").ConfigureAwait(false);
         }
         catch (RedisServerException e)
         {
@@ -379,11 +365,11 @@ public sealed class PlannedSwitchover
         }
     }
 
-    private async Task ResumeAsync(NodeProbe former, NodeProbe current)
+    private async Task ResumeAsync(NodeLink former, NodeLink current)
     {
         try
         {
-            await former.Database.ExecuteAsync("CLIENT", "UNPAUSE").ConfigureAwait(false);
+            await former.ExecuteAsync(CancellationToken.None, "CLIENT", "UNPAUSE").ConfigureAwait(false);
         }
         catch (Exception e) when (e.IsRedisError())
         {
@@ -394,7 +380,7 @@ public sealed class PlannedSwitchover
         {
             try
             {
-                await current.Database.KeyDeleteAsync(PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
+                await current.ExecuteAsync(CancellationToken.None, "DEL", PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
             }
             catch (Exception e) when (e.IsRedisError())
             {
@@ -404,7 +390,7 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>Waits until all Sentinels that answer report the new primary and the end of the failover.</summary>
-    private static async Task WaitForAgreementAsync(List<SentinelLink> links, int majority, NodeProbe promoted,
+    private static async Task WaitForAgreementAsync(List<SentinelMonitor> links, int majority, NodeLink promoted,
         PlannedSwitchoverOptions options, long began)
     {
         while (true)
@@ -425,9 +411,9 @@ public sealed class PlannedSwitchover
         }
     }
 
-    private async Task<NodeProbe> OpenAsync(EndPoint node, List<NodeProbe> probes, CancellationToken cancellationToken)
+    private NodeLink LinkTo(EndPoint node, List<NodeLink> probes)
     {
-        var probe = await NodeProbe.OpenAsync(_options, node, _options.Tunnel, s_probe, cancellationToken).ConfigureAwait(false);
+        var probe = new NodeLink(node, reachedAt: null, _options, s_probe);
         probes.Add(probe);
         return probe;
     }

@@ -88,7 +88,7 @@ internal static class RedisClusterCommands
         {
             return await command();
         }
-        catch (Exception e) when (e is InvalidOperationException or IOException or SwitchoverException or TimeoutException)
+        catch (Exception e) when (e is InvalidOperationException or SwitchoverException || e.IsRedisError())
         {
             return CommandResults.Failure(e);
         }
@@ -164,7 +164,7 @@ internal static class RedisClusterCommands
 
     private static Task<int> MoveAsync(
         RedisClusterResource cluster, ExecuteCommandContext context, IEnumerable<(int Slot, RedisNode From, RedisNode To)> moves)
-        => cluster.Control.MoveSlotsAsync(moves, moved => context.Logger.LogInformation("Moved {Moved} slots so far.", moved),
+        => cluster.Probe.MoveSlotsAsync(moves, moved => context.Logger.LogInformation("Moved {Moved} slots so far.", moved),
             context.CancellationToken);
 
     private static IEnumerable<int> Each(IEnumerable<RedisSlotRange> slots) => slots.SelectMany(r => Enumerable.Range(r.First, r.Count));
@@ -174,7 +174,7 @@ internal static class RedisClusterCommands
     private static async Task<IReadOnlyList<(RedisNode Primary, IReadOnlyList<RedisSlotRange> Slots)>> ShardsAsync(
         RedisClusterResource cluster, ExecuteCommandContext context)
     {
-        var reports = await cluster.NodeProbe.ReportAsync(context.CancellationToken);
+        var reports = await cluster.Probe.ReportAsync(context.CancellationToken);
         return [.. Enumerable.Range(1, cluster.Shards).Select(number => PrimaryOf(number, reports))];
     }
 
@@ -182,13 +182,13 @@ internal static class RedisClusterCommands
     /// <exception cref="InvalidOperationException">No primary in the shard responds.</exception>
     private static async Task<(RedisNode Primary, IReadOnlyList<RedisSlotRange> Slots)> PrimaryAsync(
         RedisClusterResource cluster, ExecuteCommandContext context, string argument)
-        => PrimaryOf(NumberOf(context, argument), await cluster.NodeProbe.ReportAsync(context.CancellationToken));
+        => PrimaryOf(NumberOf(context, argument), await cluster.Probe.ReportAsync(context.CancellationToken));
 
     private static (RedisNode Primary, IReadOnlyList<RedisSlotRange> Slots) PrimaryOf(
         int number, IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
     {
         var shard = string.Create(CultureInfo.InvariantCulture, $"shard-{number}");
-        return RedisClusterProbe.PrimaryOf(shard, reports) is { } primary ? (primary, reports[primary]!.Slots!)
+        return RedisClusterControl.PrimaryOf(shard, reports) is { } primary ? (primary, reports[primary]!.Slots!)
             : throw new InvalidOperationException($"{shard} has no primary that responds. Wait for a failover, or start the shard's nodes.");
     }
 

@@ -1,5 +1,6 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
@@ -82,7 +83,7 @@ internal static class RedisNodeCommands
             }
             return CommandResults.Success(await command(node, instance, context));
         }
-        catch (Exception e) when (e is InvalidOperationException or IOException or TimeoutException)
+        catch (Exception e) when (e is InvalidOperationException || e.IsRedisError())
         {
             return CommandResults.Failure(e);
         }
@@ -141,10 +142,6 @@ internal static class RedisNodeCommands
         => context.Services.GetRequiredService<ResourceNotificationService>().PublishUpdateAsync(
             node, snapshot => snapshot with { Properties = [.. snapshot.Properties.Where(p => p.Name != flag.Name), flag] });
 
-    private static async Task<object?> SendAsync(IRedisNodeResource node, ExecuteCommandContext context, params string[] command)
-    {
-        var deployment = node.Deployment;
-        var address = deployment.ReachedAt(deployment.NodeOf(node));
-        return await RespConnection.OnceAsync(address, deployment.Layout.Login, deployment.Layout.Tls, context.CancellationToken, command);
-    }
+    private static Task<object?> SendAsync(IRedisNodeResource node, ExecuteCommandContext context, params object[] command)
+        => node.Deployment.Probe.ExecuteAsync(node.Deployment.NodeOf(node), context.CancellationToken, command);
 }

@@ -35,7 +35,7 @@ internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHe
         }
         // Aspire keeps the last value of a property, so shards that have lost all their slots also need an update.
         var emptied = _primaries.Keys.Except(primaries.Select(p => p.Shard), StringComparer.Ordinal)
-            .Where(shard => RedisClusterProbe.PrimaryOf(shard, reports) is { } primary && reports[primary] is { Slots.Count: 0 });
+            .Where(shard => RedisClusterControl.PrimaryOf(shard, reports) is { } primary && reports[primary] is { Slots.Count: 0 });
         var served = primaries.Sum(p => p.Primary.Value!.Slots!.Sum(r => r.Count));
         var inSync = reports.Values.Count(r => r is { IsPrimary: false, LinkUp: true });
         return new(

@@ -11,9 +11,8 @@ internal abstract class DeploymentHealth(RedisDeploymentResource deployment)
 
     /// <summary>Checks the whole deployment.</summary>
     /// <returns>Null if the deployment is healthy; otherwise, the first problem found.</returns>
-    /// <exception cref="IOException">A required node does not respond.</exception>
-    /// <exception cref="InvalidOperationException">The nodes have no addresses yet, or no node that responds knows the primary.</exception>
-    public virtual Task<string?> MissingAsync(CancellationToken cancellationToken) => Deployment.NodeProbe.MissingAsync(cancellationToken);
+    /// <exception cref="InvalidOperationException">The nodes have no addresses yet.</exception>
+    public virtual Task<string?> MissingAsync(CancellationToken cancellationToken) => Deployment.Probe.MissingAsync(cancellationToken);
 
     /// <summary>Summarizes the reports of the nodes. Not safe for concurrent use.</summary>
     /// <param name="reports">A report for each node; null for a node that does not respond.</param>

@@ -9,23 +9,8 @@ internal sealed class LockNodesHealth(RedlockNodesResource locks) : DeploymentHe
 {
     public override async Task<string?> MissingAsync(CancellationToken cancellationToken)
     {
-        var probe = Deployment.NodeProbe;
-        var nodes = locks.Topology.LockNodes;
-        var answers = await Task.WhenAll(nodes.Select(AnswersAsync));
-        var count = answers.Count(a => a);
-        return IsMajority(count) ? null : $"Only {count} of {nodes.Count} lock nodes respond, but Redlock needs a majority";
-
-        async Task<bool> AnswersAsync(RedisNode node)
-        {
-            try
-            {
-                return await probe.MissingAsync(node, cancellationToken) is null;
-            }
-            catch (IOException)
-            {
-                return false;
-            }
-        }
+        var count = (await locks.Probe.ReportAsync(cancellationToken)).Values.Count(report => report is not null);
+        return IsMajority(count) ? null : $"Only {count} of {locks.Nodes.Count} lock nodes respond, but Redlock needs a majority";
     }
 
     public override DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger)

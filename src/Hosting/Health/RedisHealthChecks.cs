@@ -16,7 +16,7 @@ internal static class RedisHealthChecks
             {
                 return await missing(token) is { } what ? HealthCheckResult.Unhealthy(what) : HealthCheckResult.Healthy();
             }
-            catch (Exception e) when (e is IOException or InvalidOperationException)
+            catch (InvalidOperationException e)
             {
                 return HealthCheckResult.Unhealthy(e.Message);
             }

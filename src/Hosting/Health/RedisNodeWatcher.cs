@@ -1,5 +1,5 @@
-using System.Globalization;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
@@ -16,6 +16,7 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
 
     private readonly RedisDeploymentResource _deployment = health.Deployment;
     private readonly NodeStates _states = health.Deployment.States;
+    private IReadOnlyList<ReplicaInfo> _inSync = [];
     private bool _wasUsable;
 
     /// <summary>Runs until the application stops. The nodes must already have addresses.</summary>
@@ -50,7 +51,7 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
 
     private async Task ReportAsync(CancellationToken stopping)
     {
-        var probe = _deployment.NodeProbe;
+        var probe = _deployment.Probe;
         using var timer = new PeriodicTimer(s_interval);
         while (await timer.WaitForNextTickAsync(stopping))
         {
@@ -67,6 +68,7 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
 
     private async Task ShowAsync(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
     {
+        _inSync = [.. reports.Values.SelectMany(report => report is { IsPrimary: true } ? report.Server!.InSync : [])];
         foreach (var resource in _deployment.Nodes)
         {
             var node = _deployment.NodeOf(resource);
@@ -101,7 +103,7 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
 
     private static bool IsDegraded(RedisNode node, RedisNodeReport report) => node.Role switch
     {
-        RedisRole.Sentinel => !report.IsIdle && (report.PrimaryFlags != "master" || !report.CanFailOver),
+        RedisRole.Sentinel => report.Sentinel is { Flags: not "master" } or { Obstacle: not null },
         RedisRole.LockNode => false,
         _ => report is { IsPrimary: false, LinkUp: false },
     };
@@ -114,17 +116,17 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
                 Role("sentinel"), ShownProperty.Highlighted(ShownProperty.Primary, "Monitors", "nothing in a standby region"),
                 FrozenFlag(resource),
             ],
-        RedisRole.Sentinel => SentinelProperties(resource, report),
+        RedisRole.Sentinel => SentinelProperties(resource, report, report.Sentinel!),
         _ => report.IsPrimary ? PrimaryProperties(resource, report) : ReplicaProperties(resource, report),
     };
 
-    private ResourcePropertySnapshot[] SentinelProperties(IRedisNodeResource resource, RedisNodeReport report) =>
+    private ResourcePropertySnapshot[] SentinelProperties(IRedisNodeResource resource, RedisNodeReport report, SentinelView view) =>
     [
         Role("sentinel"),
         ShownProperty.Highlighted(ShownProperty.Primary, "Monitors", PrimaryOf(report)),
-        ShownProperty.Highlighted("redis.primary_flags", "Primary state", report.PrimaryFlags == "master" ? "up" : report.PrimaryFlags),
+        ShownProperty.Highlighted("redis.primary_flags", "Primary state", view.Flags == "master" ? "up" : view.Flags),
         ShownProperty.Highlighted("redis.quorum", "Quorum",
-            $"{report.Quorum} of {report.OtherSentinels + 1} Sentinels, {(report.CanFailOver ? "reached" : "not reached")}"),
+            $"{view.Quorum} of {view.Others.Count + 1} Sentinels, {(view.Obstacle is null ? "reached" : "not reached")}"),
         ShownProperty.Highlighted("redis.config_epoch", "Configuration epoch", report.ConfigEpoch),
         FrozenFlag(resource),
     ];
@@ -148,18 +150,13 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
         Role("replica"),
         ShownProperty.Highlighted(ShownProperty.Primary, "Replicates from", PrimaryOf(report)),
         ShownProperty.Highlighted("redis.link", "Link", report.LinkUp ? "up" : "down"),
-        ShownProperty.Highlighted("redis.lag", "Lag", report.Lag is { } lag
-            ? string.Create(CultureInfo.InvariantCulture,
-            $"{lag.Bytes} bytes, acknowledged {lag.SinceAcknowledgement.TotalSeconds:0} s ago")
-            : "unknown"),
+        ShownProperty.Lag(_deployment.NodeOf(resource), _inSync),
         FrozenFlag(resource),
         CutOffFlag(resource),
     ];
 
     private string? PrimaryOf(RedisNodeReport report)
-        => report.Primary is { } address && _deployment.Layout.NodeAt(address) is { } node
-            ? _deployment.ResourceOf(node).Name
-            : report.Primary?.ToString();
+        => _deployment.Layout.NodeAt(report.Primary) is { } node ? _deployment.ResourceOf(node).Name : report.Primary?.ToString();
 
     private static ResourcePropertySnapshot Role(string role) => ShownProperty.Highlighted(ShownProperty.Role, "Role", role);
 

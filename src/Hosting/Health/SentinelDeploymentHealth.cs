@@ -1,4 +1,3 @@
-using System.Globalization;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
@@ -15,16 +14,13 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
     public override DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger)
     {
         var options = redis.Options;
-        // The Sentinel with the highest epoch knows the latest failover.
-        var newest = reports.Values.OfType<RedisNodeReport>().Where(r => r.PrimaryFlags is not null).MaxBy(r => r.ConfigEpoch);
-        var primary = newest is { Primary: { } address } ? redis.Topology.NodeAt(address)
-            : redis.Topology.Servers.FirstOrDefault(n => reports[n] is { IsPrimary: true });
+        var primary = redis.Probe.PrimaryOf(reports);
         var report = primary is null ? null : reports[primary];
         if (primary is null && redis.Regions is { } regions && reports.Values.Any(r => r is { IsIdle: true }))
         {
             return DescribeStandby(regions, reports);
         }
-        redis.ReplicaLags = report?.ReplicaLags ?? new Dictionary<RedisAddress, RedisReplicaLag>();
+        redis.InSync = report?.Server?.InSync ?? [];
         var answers = report is { IsPrimary: true };
         if (answers && primary != _primary)
         {
@@ -32,11 +28,11 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             {
                 _failovers++;
                 logger.LogInformation("Failover: {Primary} replaced {Former} as the primary (configuration epoch {Epoch}).",
-                    NameOf(primary), NameOf(_primary), newest?.ConfigEpoch);
+                    NameOf(primary), NameOf(_primary), reports.Values.Max(r => r?.ConfigEpoch));
             }
             _primary = primary;
         }
-        var ready = reports.Values.Count(r => r is { PrimaryFlags: not null, CanFailOver: true });
+        var ready = reports.Values.Count(r => r is { Sentinel: { Obstacle: null } });
         return new(
         [
             ShownProperty.Highlighted(ShownProperty.Primary, "Primary", answers ? NameOf(primary)
@@ -68,10 +64,7 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             ShownProperty.Highlighted(ShownProperty.Primary, "Primary", $"none, standby of {regions.RegionOf(active)}"),
             ShownProperty.Highlighted(
                 "redis.head", "Main replica", head is null ? "none" : $"{NameOf(head)}, {(isLinked ? "connected" : "disconnected")}"),
-            ShownProperty.Highlighted("redis.lag", "Lag", head is not null && active.ReplicaLags.TryGetValue(head.Address, out var lag)
-                ? string.Create(CultureInfo.InvariantCulture,
-                    $"{lag.Bytes} bytes, acknowledged {lag.SinceAcknowledgement.TotalSeconds:0} s ago")
-                : "unknown"),
+            ShownProperty.Lag(head, active.InSync),
             new ResourcePropertySnapshot("redis.service", redis.Options.ServiceName),
         ],
         head is null ? [] : [NodeUrl.Of(Deployment, head, $"{NameOf(head)} replicates from {regions.RegionOf(active)}")],

@@ -37,10 +37,8 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     /// <inheritdoc cref="RedisDeploymentResource.Layout"/>
     internal RedisClusterTopology Topology => (RedisClusterTopology)Layout;
 
-    internal override INodeProbe NodeProbe => new RedisClusterProbe(Topology, ReachedAt);
-
     /// <summary>Gets the object that manages the cluster from this machine.</summary>
-    internal RedisClusterControl Control => LazyInitializer.EnsureInitialized(ref _control, () => new(Topology, ReachedAt));
+    internal override RedisClusterControl Probe => LazyInitializer.EnsureInitialized(ref _control, () => new(Topology, ReachedAt));
 
     /// <summary>Gets the number of shards, including those without slots.</summary>
     internal int Shards => Options.Primaries + Options.SpareShards;
@@ -61,12 +59,12 @@ public sealed class RedisClusterResource : RedisDeploymentResource
         {
             try
             {
-                await Control.FormAsync(s_formBound, stopping);
+                await Probe.FormAsync(s_formBound, stopping);
                 logger.LogInformation("The cluster is ready. It has {Primaries} primaries with {Replicas} replicas each.",
                     Options.Primaries, Options.ReplicasPerPrimary);
                 return;
             }
-            catch (IOException e) when (e is not RespErrorException)
+            catch (IOException)
             {
                 // A node is still starting.
             }

@@ -73,7 +73,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
 
     /// <summary>Gets an object that reads the state of the nodes from this machine.</summary>
     /// <exception cref="InvalidOperationException">The application has not started yet, so the addresses are unknown.</exception>
-    internal abstract INodeProbe NodeProbe { get; }
+    internal abstract DeploymentProbe Probe { get; }
 
     /// <summary>Creates the nodes with their final addresses and options.</summary>
     /// <param name="place">Returns the address for a node with the given name and role.</param>

@@ -46,11 +46,11 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
     /// <exception cref="InvalidOperationException">The other region's containers cannot connect to this machine.</exception>
     internal RedisAddress LinkTo(RedisAddress node)
     {
-        var deployment = Active.Topology.NodeAt(node) is null ? Standby : Active;
+        var deployment = Active.Topology.NodeAt(node.EndPoint) is null ? Standby : Active;
         var host = Other(deployment).Runtime.ThisMachine;
         try
         {
-            return Link.Add(node, host, deployment.ReachedAt(deployment.Topology.NodeAt(node)!));
+            return Link.Add(node, host, deployment.ReachedAt(deployment.Topology.NodeAt(node.EndPoint)!));
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressNotAvailable)
         {

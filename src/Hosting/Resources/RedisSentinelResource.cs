@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 
@@ -25,8 +26,8 @@ public sealed class RedisSentinelResource : RedisTopologyResource
     /// <summary>Gets or sets the secret from which the passwords of the region's users are derived; null without regions.</summary>
     internal ParameterResource? Secret { get; set; }
 
-    /// <summary>Gets or sets the lag of each replica, including the one in the other region.</summary>
-    internal IReadOnlyDictionary<RedisAddress, RedisReplicaLag> ReplicaLags { get; set; } = new Dictionary<RedisAddress, RedisReplicaLag>();
+    /// <summary>Gets or sets the replicas that are in sync, including the one in the other region.</summary>
+    internal IReadOnlyList<ReplicaInfo> InSync { get; set; } = [];
 
     internal override ParameterResource? UserSecret => Secret ?? PasswordParameter;
 

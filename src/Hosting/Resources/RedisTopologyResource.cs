@@ -15,10 +15,7 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
     /// <inheritdoc cref="RedisDeploymentResource.Layout"/>
     internal RedisTopology Topology => (RedisTopology)Layout;
 
-    /// <inheritdoc cref="RedisDeploymentResource.NodeProbe"/>
-    internal RedisTopologyProbe Probe => new(Topology, ReachedAt);
-
-    internal override INodeProbe NodeProbe => Probe;
+    internal override RedisTopologyProbe Probe => new(Topology, ReachedAt);
 
     /// <inheritdoc cref="RedisDeploymentResource.PreparedAsync"/>
     internal async Task<RedisTopology> PreparedTopologyAsync(CancellationToken cancellationToken)

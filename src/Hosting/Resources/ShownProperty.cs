@@ -1,4 +1,6 @@
+using System.Globalization;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Resources;
@@ -18,6 +20,12 @@ internal static class ShownProperty
     /// <summary>Creates the property with a cluster node's slots.</summary>
     public static ResourcePropertySnapshot Slots(IReadOnlyList<RedisSlotRange> slots)
         => Highlighted("redis.slots", "Slots", slots.Count == 0 ? "none" : Text(slots));
+
+    /// <summary>Creates the property with a replica's lag. Only the replica's primary measures the lag.</summary>
+    public static ResourcePropertySnapshot Lag(RedisNode? replica, IEnumerable<ReplicaInfo> measured)
+        => Highlighted("redis.lag", "Lag", measured.FirstOrDefault(r => Equals(r.Node, replica?.Address.EndPoint)) is { } lag
+            ? string.Create(CultureInfo.InvariantCulture, $"{lag.LagBytes} bytes, acknowledged {lag.Lag.TotalSeconds:0} s ago")
+            : "unknown");
 
     /// <summary>Returns slots in Redis format, such as <c>0-5460,5462</c>.</summary>
     public static string Text(IReadOnlyList<RedisSlotRange> slots) => string.Join(',', slots);

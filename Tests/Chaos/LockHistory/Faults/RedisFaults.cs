@@ -247,8 +247,7 @@ internal sealed class RedisFaults(
     /// </summary>
     private async Task LoseRepliesAsync(RedisNode primary)
     {
-        await using var connection = await RespConnection.ConnectAsync(
-            primary.Address, redis.Topology.Options.Login, redis.Topology.Options.Tls, CancellationToken.None);
+        await using var connection = primary.Address.Link(redis.Topology.Options.Login, redis.Topology.Options.Tls);
         for (var i = 0; i < 10; i++)
         {
             await Task.Delay(_random.Next(100, 300));

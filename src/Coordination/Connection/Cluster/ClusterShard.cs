@@ -118,13 +118,14 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
             {
                 try
                 {
-                    var now = ReplicationHistory.Parse(await _cluster.InfoAsync(primary, "replication", CancellationToken.None)
+                    var now = ReplicationInfo.Parse(await _cluster.InfoAsync(primary, "replication", CancellationToken.None)
                         .ConfigureAwait(false));
-                    var then = ReplicationHistory.Parse(await _cluster.InfoAsync(former, "replication", CancellationToken.None)
+                    var then = ReplicationInfo.Parse(await _cluster.InfoAsync(former, "replication", CancellationToken.None)
                         .ConfigureAwait(false));
                     if (now.IsPrimary && !then.IsPrimary && then.Id == now.Id)
                     {
-                        return then.FormerId == now.FormerId && then.LeftAt > 0 && then.LeftAt <= now.LeftAt ? primary : null;
+                        return then.SecondId == now.SecondId && then.SecondOffset > 0 && then.SecondOffset <= now.SecondOffset
+                            ? primary : null;
                     }
                 }
                 catch (RedisUnavailableException)

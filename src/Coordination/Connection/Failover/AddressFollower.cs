@@ -102,7 +102,7 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
             await ((Task)reply).WaitAsync(silence, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             // If this process was suspended, the reply has arrived, but has not been read yet.
             var info = await reply.WaitAsync(s_pause, stopping).ConfigureAwait(false);
-            return NodeFields.OfInfo((string)info!).Find("role") == "slave" || _hasRejectedWrite ? Demoted : null;
+            return !ReplicationInfo.Parse((string)info!).IsPrimary || _hasRejectedWrite ? Demoted : null;
         }
         catch (TimeoutException)
         {

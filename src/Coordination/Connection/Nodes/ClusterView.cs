@@ -8,6 +8,12 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Nodes">All nodes that the reporting node knows, including itself.</param>
 internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeState> Nodes)
 {
+    /// <summary>Gets the node that sent the report.</summary>
+    public ClusterNodeState Self => Nodes.First(n => n.IsSelf);
+
+    /// <summary>Gets the number of slots whose primary has not failed.</summary>
+    public int ServedSlots => Nodes.Where(n => n is { IsPrimary: true, IsFailed: false }).Sum(n => n.Slots.Sum(r => r.Last - r.First + 1));
+
     /// <summary>Parses a reply to <c>CLUSTER NODES</c>.</summary>
     /// <param name="text">The reply.</param>
     /// <param name="speaker">The address of the node that replied. The reply lacks this address if the node does not know it.</param>
@@ -30,6 +36,9 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
 internal sealed record ClusterNodeState(
     string Id, EndPoint? Address, string[] Flags, string? PrimaryId, long Epoch, IReadOnlyList<(int First, int Last)> Slots)
 {
+    /// <summary>Gets a value indicating whether the reporting node is connected to this node.</summary>
+    public bool IsConnected { get; init; }
+
     public bool IsSelf => Has("myself");
 
     public bool IsPrimary => Has("master");
@@ -47,6 +56,8 @@ internal sealed record ClusterNodeState(
         DnsEndPoint name => string.Create(CultureInfo.InvariantCulture, $"{name.Host}:{name.Port}"),
         _ => "",
     };
+
+    public bool Serves(int slot) => IsPrimary && Slots.Any(r => slot >= r.First && slot <= r.Last);
 
     /// <exception cref="FormatException">The line is invalid.</exception>
     public static ClusterNodeState Parse(string line, EndPoint speaker)
@@ -71,7 +82,8 @@ internal sealed record ClusterNodeState(
             node = new NamedEndPoint(ip.Address, ip.Port, name);
         }
         return new(words[0], node is IPEndPoint { Port: 0 } or DnsEndPoint { Port: 0 } ? null : node, flags,
-            words[3] == "-" ? null : words[3], epoch, [.. words.Skip(8).Where(w => w[0] != '[').Select(Range)]);
+            words[3] == "-" ? null : words[3], epoch, [.. words.Skip(8).Where(w => w[0] != '[').Select(Range)])
+        { IsConnected = words[7] == "connected" };
     }
 
     private static (int First, int Last) Range(string text)

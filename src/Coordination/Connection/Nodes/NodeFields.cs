@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 
 namespace AspireRedis.Coordination.Connection;
 
@@ -18,6 +19,9 @@ internal sealed class NodeFields
     }
 
     public IReadOnlyDictionary<string, string> All => _fields;
+
+    /// <summary>Gets the address in the fields <c>ip</c> and <c>port</c>; null if there is none.</summary>
+    public EndPoint? Address => NodeAddress.Parse(Find("ip"), Find("port"));
 
     /// <summary>
     /// Gets a primary's replicas, from fields such as <c>slave0:ip=127.0.0.1,port=6380,state=online,offset=1234,lag=0</c>.
@@ -48,10 +52,6 @@ internal sealed class NodeFields
 
     /// <summary>Returns the value of a field; null if the field is missing or its value is not a number.</summary>
     public long? FindNumber(string name) => long.TryParse(Find(name), CultureInfo.InvariantCulture, out var number) ? number : null;
-
-    /// <exception cref="IOException">The field is missing, or its value is not a number of seconds.</exception>
-    public TimeSpan Seconds(string name) => FindSeconds(name) ?? throw new IOException(
-        $"The value of '{name}' in the node's reply is not a number of seconds.");
 
     /// <summary>Returns the value of a field in seconds; null if the field is missing or its value is not a valid duration.</summary>
     public TimeSpan? FindSeconds(string name)

@@ -1,28 +1,73 @@
 using System.Net;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Text;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// A client for a single server or Sentinel. It connects with the first command, and reconnects with the first command after a failure.
+/// The client for a single server or Sentinel. It connects with the first command, and reconnects with the first command after a failure.
 /// Safe for concurrent use.
 /// </summary>
-/// <param name="node">The node's own address.</param>
+/// <remarks>
+/// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and role changes.
+/// </remarks>
+/// <param name="node">The node's own address, which its certificate must name.</param>
 /// <param name="reachedAt">The address to connect to; null to let the tunnel in the options choose it.</param>
 /// <param name="options">The credentials and TLS settings.</param>
 /// <param name="bound">The timeout for connecting and for each command.</param>
 internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound) : IAsyncDisposable
 {
+    private const int KeepAliveSeconds = 10;
+
+    // DiagnoseAsync uses a shorter timeout than commands do, so it has finished by the time a waiting command fails.
+    private static readonly TimeSpan s_check = TimeSpan.FromSeconds(2);
+
     private readonly SemaphoreSlim _turn = new(1);
-    private NodeConnection? _connection;
+    private RespStream? _stream;
+
+    // The address of the latest connection attempt, for error messages.
+    private EndPoint _address = reachedAt ?? node;
 
     /// <summary>Gets the node's own address.</summary>
     public EndPoint Node => node;
 
-    public EndPoint ReachedAt => reachedAt ?? node;
-
     public string Name { get; } = EndPointCollection.ToString(node);
 
+    /// <summary>
+    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials. Returns null if the
+    /// connection succeeds, the node is unavailable, or the call is cancelled.
+    /// </summary>
+    /// <remarks>
+    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt failed, and the server
+    /// may not have been running at that time.
+    /// </remarks>
+    /// <param name="options">The connection options, including the tunnel that maps addresses.</param>
+    /// <param name="node">The node's own address.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    public static async Task<Exception?> DiagnoseAsync(ConfigurationOptions options, EndPoint node, CancellationToken cancellationToken)
+    {
+        var link = new NodeLink(node, reachedAt: null, options, s_check);
+        await using var linkScope = link.ConfigureAwait(false);
+        try
+        {
+            await link.ExecuteAsync(cancellationToken, "PING").ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e)
+        {
+            // For any other failure, the caller already has an exception to report.
+            return e is TlsMismatchException || RedisFailure.IsAuthenticationFailure(e) ? e : null;
+        }
+    }
+
+    /// <summary>Returns another client for the same node, with a connection of its own.</summary>
+    /// <param name="timeout">The timeout of the new client; null for that of this one.</param>
+    public NodeLink Copy(TimeSpan? timeout = null) => new(node, reachedAt, options, timeout ?? bound);
+
+    /// <summary>Sends a command and returns its reply: a string, a number, an array of replies, or null.</summary>
+    /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
         => (await PipelineAsync(cancellationToken, command).ConfigureAwait(false))[0];
 
@@ -38,34 +83,17 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {
-            _connection ??= await OpenAsync(cancellationToken).ConfigureAwait(false);
-            return await _connection.PipelineAsync(cancellationToken, commands).ConfigureAwait(false);
+            var stream = _stream ??= await OpenAsync(cancellationToken).ConfigureAwait(false);
+            return await ExchangeAsync(stream, commands, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is not RedisServerException)
         {
-            if (_connection is { } lost)
-            {
-                _connection = null;
-                await lost.DisposeAsync().ConfigureAwait(false);
-            }
+            await DisposeAsync().ConfigureAwait(false);
             throw;
         }
         finally
         {
             _turn.Release();
-        }
-    }
-
-    /// <summary>Opens a separate connection, which the caller must dispose.</summary>
-    public Task<NodeConnection> OpenAsync(CancellationToken cancellationToken)
-        => NodeConnection.OpenAsync(node, reachedAt, options, bound, cancellationToken);
-
-    public async ValueTask DisposeAsync()
-    {
-        if (_connection is { } connection)
-        {
-            _connection = null;
-            await connection.DisposeAsync().ConfigureAwait(false);
         }
     }
 
@@ -76,9 +104,131 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         {
             return await PipelineAsync(cancellationToken, commands).ConfigureAwait(false);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (e is IOException or TimeoutException || e.IsRedisError()))
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e.IsRedisError())
         {
             return null;
         }
     }
+
+    /// <summary>
+    /// Opens a separate connection, for exchanges that are more than a command and its reply, such as replication. The caller must
+    /// dispose the stream.
+    /// </summary>
+    /// <inheritdoc cref="PipelineAsync" path="/exception"/>
+    public async Task<RespStream> OpenAsync(CancellationToken cancellationToken)
+    {
+        var stream = new RespStream(await ConnectAsync(cancellationToken).ConfigureAwait(false));
+        try
+        {
+            await LogInAsync(stream, cancellationToken).ConfigureAwait(false);
+            return stream;
+        }
+        catch
+        {
+            await stream.DisposeAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    public ValueTask DisposeAsync() => Interlocked.Exchange(ref _stream, null)?.DisposeAsync() ?? default;
+
+    private async Task<Stream> ConnectAsync(CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var timeout = NodeTls.ConnectTimeout(options, bound);
+        deadline.CancelAfter(timeout);
+        var tunnel = reachedAt is null ? options.Tunnel : null;
+        var socket = node is UnixDomainSocketEndPoint ? new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
+            : TcpSocket();
+        var isInHandshake = false;
+        try
+        {
+            var address = _address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false) ?? node;
+            options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
+            await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
+            var stream = await (tunnel?.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token) ?? default)
+                .ConfigureAwait(false) ?? new NetworkStream(socket, ownsSocket: true);
+            isInHandshake = options.Ssl;
+            return options.Ssl ? await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false) : stream;
+        }
+        catch (Exception e)
+        {
+            socket.Dispose();
+            var cause = !isInHandshake || cancellationToken.IsCancellationRequested ? null
+                : e is not OperationCanceledException ? TlsFailure.Explain(e)
+                : $"the server did not answer the TLS handshake within {timeout.TotalMilliseconds:0} ms: "
+                    + "it is frozen, or uses plain text on this port";
+            throw cause is null ? Translated(e, timeout, cancellationToken) : new TlsMismatchException(_address, cause, e);
+        }
+    }
+
+    private static Socket TcpSocket()
+    {
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has restarted.
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, KeepAliveSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, KeepAliveSeconds);
+        return socket;
+    }
+
+    private async Task LogInAsync(RespStream stream, CancellationToken cancellationToken)
+    {
+        if (options.Password is not { Length: > 0 } password)
+        {
+            return;
+        }
+        try
+        {
+            object[] login = options.User is { Length: > 0 } user ? ["AUTH", Utf8(user), Utf8(password)] : ["AUTH", Utf8(password)];
+            await ExchangeAsync(stream, [login], cancellationToken).ConfigureAwait(false);
+        }
+        catch (RedisServerException rejection)
+        {
+            // A node without a password rejects every password, but accepts commands. Many Sentinels have no password.
+            try
+            {
+                await ExchangeAsync(stream, [["PING"]], cancellationToken).ConfigureAwait(false);
+            }
+            catch (RedisServerException)
+            {
+                throw rejection;
+            }
+        }
+
+        static string Utf8(string text) => RespStream.Bytes.GetString(Encoding.UTF8.GetBytes(text));
+    }
+
+    /// <summary>Sends all commands and reads all replies. If any of the replies is an error, throws the first one.</summary>
+    private async Task<object?[]> ExchangeAsync(RespStream stream, object[][] commands, CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(bound);
+        try
+        {
+            await stream.WriteAsync(deadline.Token, commands).ConfigureAwait(false);
+            return await stream.ReadItemsAsync(commands.Length, depth: 0, deadline.Token).ConfigureAwait(false);
+        }
+        catch (IOException e) when (stream.Position == 0)
+        {
+            // With TLS 1.3, a server rejects a missing client certificate only after the handshake.
+            throw new TlsMismatchException(_address, TlsFailure.Explain(e) ?? "the server closed the connection without an answer: "
+                + (options.Ssl ? "if it requires a client certificate, set sslCertificateFile and sslKeyFile"
+                    : "if it expects TLS, the connection string needs ssl=true"), e);
+        }
+        catch (Exception e)
+        {
+            throw Translated(e, bound, cancellationToken);
+        }
+    }
+
+    private Exception Translated(Exception e, TimeSpan timeout, CancellationToken cancellationToken) => e switch
+    {
+        OperationCanceledException when cancellationToken.IsCancellationRequested => e,
+        OperationCanceledException =>
+            new TimeoutException($"{EndPointCollection.ToString(_address)} did not answer within {timeout.TotalMilliseconds:0} ms.", e),
+        SocketException or ObjectDisposedException or AuthenticationException =>
+            new IOException($"{EndPointCollection.ToString(_address)}: {e.Message}", e),
+        _ => e,
+    };
 }

@@ -79,8 +79,8 @@ internal static class NodeTls
         var link = new NodeLink(seed, reachedAt: null, options, TimeSpan.FromMilliseconds(options.AsyncTimeout));
         await using var linkScope = link.ConfigureAwait(false);
         if (await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false) is [string nodes]
-            && ClusterView.Parse(nodes, seed).Nodes.First(node => node.IsSelf).Address is { } announced
-            && await NodeConnection.DiagnoseAsync(options, announced, cancellationToken).ConfigureAwait(false) is TlsMismatchException)
+            && ClusterView.Parse(nodes, seed).Self.Address is { } announced
+            && await NodeLink.DiagnoseAsync(options, announced, cancellationToken).ConfigureAwait(false) is TlsMismatchException)
         {
             options.SslHost = seed.Host;
         }

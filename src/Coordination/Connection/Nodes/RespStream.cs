@@ -69,7 +69,8 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         }
     }
 
-    private async Task<object?[]> ReadItemsAsync(int count, int depth, CancellationToken cancellationToken)
+    /// <summary>Reads several replies. If any of them is an error, still reads the others, and then throws the first error.</summary>
+    public async Task<object?[]> ReadItemsAsync(int count, int depth, CancellationToken cancellationToken)
     {
         // Do not preallocate the list, because the announced count can be wrong.
         var items = new List<object?>();

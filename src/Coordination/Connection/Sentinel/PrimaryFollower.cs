@@ -44,7 +44,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private readonly ILogger<PrimaryFollower> _logger;
     private readonly CancellationTokenSource _stopping = new();
     private readonly SemaphoreSlim _deciding = new(1);
-    private readonly ConcurrentDictionary<EndPoint, SentinelLink> _links = new();
+    private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _links = new();
     private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
     private readonly ConcurrentDictionary<EndPoint, long> _announced = new();
     private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
@@ -158,28 +158,15 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns true if at least one Sentinel can start a failover: it can reach a quorum (<c>SENTINEL CKQUORUM</c>) and is not in TILT
-    /// mode. Returns false if all replicas have priority 0, and null if no Sentinel answers within a second.
+    /// Returns true if at least one Sentinel could start a failover at its last report: it can reach a quorum and is not in TILT mode.
+    /// Returns false if all replicas have priority 0, and null if no Sentinel answers.
     /// </summary>
-    public async Task<bool?> HasQuorumAsync()
+    public bool? HasQuorum()
     {
-        if (RecentViews().SelectMany(v => v.Replicas).ToList() is [_, ..] replicas && replicas.TrueForAll(r => r.IsExcluded))
-        {
-            return false;
-        }
-        bool? result = null;
-        await foreach (var answer in Task.WhenEach(_links.Values.Select(l => l.CanFailOverAsync())).ConfigureAwait(false))
-        {
-            if (await answer.ConfigureAwait(false) is { } can)
-            {
-                if (can)
-                {
-                    return true;
-                }
-                result = false;
-            }
-        }
-        return result;
+        var views = RecentViews().ToList();
+        var replicas = views.SelectMany(v => v.Replicas).ToList();
+        return views.Count == 0 ? null
+            : views.Exists(v => v.Obstacle is null) && (replicas.Count == 0 || replicas.Exists(r => !r.IsExcluded));
     }
 
     /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
@@ -222,10 +209,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         try
         {
-            var probe = await NodeProbe.OpenAsync(_options, active, _tunnel!.Inner, s_probe, _stopping.Token)
-                .ConfigureAwait(false);
+            var probe = ProbeOf(active);
             await using var probeScope = probe.ConfigureAwait(false);
-            if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+            if (await IsPrimaryAsync(probe).ConfigureAwait(false))
             {
                 await FollowAsync(active, probe, epoch: null, force: true).ConfigureAwait(false);
             }
@@ -236,6 +222,11 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 EndPointCollection.ToString(active));
         }
     }
+
+    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probe);
+
+    private async Task<bool> IsPrimaryAsync(NodeLink probe)
+        => (await NodeRole.ReadAsync(probe, _stopping.Token).ConfigureAwait(false)).IsPrimary;
 
     private async Task WatchAsync(CancellationToken stopping)
     {
@@ -251,10 +242,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     if (!_links.TryGetValue(sentinel, out var link))
                     {
-                        link = await SentinelLink.OpenAsync(_options, sentinel, _service, _tunnel!.Inner, OnSentinelMessage)
-                            .ConfigureAwait(false);
+                        link = new SentinelMonitor(_options, sentinel, _service, OnSentinelMessage);
                         _links[sentinel] = link;
-                        _logger.LogDebug("Connected to Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
+                        _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
                     }
                     await RefreshAsync(link, stopping).ConfigureAwait(false);
                 })).ConfigureAwait(false);
@@ -289,7 +279,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private void OnSentinelMessage(SentinelLink link, string channel, string message)
+    private void OnSentinelMessage(SentinelMonitor link, string channel, string message)
     {
         var words = message.Split(' ');
         // A message has one of these formats: "master NAME ip port", "slave id ip port @ NAME ip port", "NAME old-ip old-port new-ip
@@ -338,16 +328,15 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             return;
         }
         var began = Stopwatch.GetTimestamp();
-        NodeProbe? probe = null;
+        var probe = ProbeOf(candidate);
+        await using var probeScope = probe.ConfigureAwait(false);
         try
         {
             while (Stopwatch.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary) && !_stopping.IsCancellationRequested)
             {
                 try
                 {
-                    probe ??= await NodeProbe.OpenAsync(_options!, candidate, _tunnel!.Inner, s_probe, _stopping.Token)
-                        .ConfigureAwait(false);
-                    if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+                    if (await IsPrimaryAsync(probe).ConfigureAwait(false))
                     {
                         await FollowAsync(candidate, probe, epoch: null, force: false).ConfigureAwait(false);
                         return;
@@ -367,14 +356,10 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         finally
         {
             _watchedPromotions.TryRemove(candidate, out _);
-            if (probe is not null)
-            {
-                await probe.DisposeAsync().ConfigureAwait(false);
-            }
         }
     }
 
-    private async Task RefreshAsync(SentinelLink link, CancellationToken stopping)
+    private async Task RefreshAsync(SentinelMonitor link, CancellationToken stopping)
     {
         if (await link.RefreshAsync().ConfigureAwait(false) is { } view && !stopping.IsCancellationRequested)
         {
@@ -399,7 +384,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private async Task FindTlsMismatchAsync(EndPoint node)
     {
         // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
-        if (Route.Primary is null && await NodeConnection.DiagnoseAsync(_options!, node, _stopping.Token)
+        if (Route.Primary is null && await NodeLink.DiagnoseAsync(_options!, node, _stopping.Token)
             .ConfigureAwait(false) is TlsMismatchException mismatch
             && Route.Primary is null)
         {
@@ -441,10 +426,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         try
         {
-            var probe = await NodeProbe.OpenAsync(_options!, view.Primary, _tunnel!.Inner, s_probe, _stopping.Token)
-                .ConfigureAwait(false);
+            var probe = ProbeOf(view.Primary);
             await using var probeScope = probe.ConfigureAwait(false);
-            if (await probe.IsPrimaryAsync().ConfigureAwait(false))
+            if (await IsPrimaryAsync(probe).ConfigureAwait(false))
             {
                 await FollowAsync(view.Primary, probe, view.Epoch, force).ConfigureAwait(false);
             }
@@ -500,7 +484,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// <param name="probe">A connection to the node.</param>
     /// <param name="epoch">The configuration epoch; null if the node was just promoted and its epoch is not known yet.</param>
     /// <param name="force">true to switch even if the epoch is not newer.</param>
-    private async Task FollowAsync(EndPoint node, NodeProbe probe, long? epoch, bool force)
+    private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
     {
         await _deciding.WaitAsync(_stopping.Token).ConfigureAwait(false);
         try
@@ -527,7 +511,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var planned = ((string?)await probe.Database.StringGetAsync(SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
+            var planned = ((string?)await probe.ExecuteAsync(_stopping.Token, "GET", SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
                 == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
 
@@ -17,24 +18,67 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, string Flags, int Quorum,
     IReadOnlyList<SentinelReplicaView> Replicas, IReadOnlyList<(string Id, EndPoint Node)> Others, long At)
 {
-    /// <summary>Parses a Sentinel's replies. Returns null if the Sentinel monitors no primary.</summary>
-    /// <exception cref="IOException">A reply lacks a field.</exception>
-    public static SentinelView? Of(string id, EndPoint? primary, KeyValuePair<string, string>[] master,
-        KeyValuePair<string, string>[][] replicas, KeyValuePair<string, string>[][] others)
+    /// <summary>Gets all replicas and other Sentinels with their flags, including those that the Sentinel considers down.</summary>
+    public IReadOnlyList<(EndPoint? Node, string Flags)> Listed { get; init; } = [];
+
+    /// <summary>Gets the time after which the Sentinel considers an unresponsive primary down.</summary>
+    public TimeSpan DownAfter { get; init; }
+
+    /// <summary>Gets the reason why the Sentinel cannot start a failover; null if it can.</summary>
+    public string? Obstacle { get; init; }
+
+    /// <summary>Asks a Sentinel for its report.</summary>
+    /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
+    public static async Task<SentinelView> ReadAsync(NodeLink sentinel, string service, CancellationToken cancellationToken)
     {
-        if (primary is null)
+        string? obstacle;
+        try
         {
-            return null;
+            var checks = await sentinel.PipelineAsync(cancellationToken, ["SENTINEL", "CKQUORUM", service], ["INFO", "sentinel"])
+                .ConfigureAwait(false);
+            obstacle = NodeFields.OfInfo((string)checks[1]!).Find("sentinel_tilt") == "1"
+                ? "it is in TILT mode for 30 s, because it was paused or its clock jumped" : null;
         }
-        var fields = new NodeFields(master);
-        return new SentinelView(id, primary, fields.Number("config-epoch"), fields["flags"], (int)fields.Number("quorum"),
-            Up(replicas), Known(others), Stopwatch.GetTimestamp());
+        catch (RedisServerException e)
+        {
+            obstacle = e.Message;
+        }
+        // Request the ID each time, because another Sentinel may now use this address.
+        // Request the address last. If the primary changes in the meantime, the report contains the new address with the old epoch.
+        // The follower then ignores the report until the next poll. In the reverse order, the report would contain the old address
+        // with the new epoch, and the follower would accept it.
+        var replies = await sentinel.PipelineAsync(cancellationToken, ["SENTINEL", "MYID"], ["SENTINEL", "MASTER", service],
+            ["SENTINEL", "REPLICAS", service], ["SENTINEL", "SENTINELS", service], ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service])
+            .ConfigureAwait(false);
+        return Of(replies) with { Obstacle = obstacle };
     }
 
-    private static List<SentinelReplicaView> Up(KeyValuePair<string, string>[][] replicas)
+    /// <summary>Returns true if a Sentinel's error means that it does not monitor the primary, as in a standby region.</summary>
+    public static bool MonitorsNothing(RedisServerException error) => error.Message.Contains("No such master", StringComparison.Ordinal);
+
+    /// <summary>Parses the replies that <see cref="ReadAsync"/> receives.</summary>
+    /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
+    public static SentinelView Of(IReadOnlyList<object?> replies)
+    {
+        if (replies is not [string id, var state, object?[] replicaReplies, object?[] otherReplies, object?[] and [string host, string port]]
+            || NodeAddress.Parse(host, port) is not { } primary)
+        {
+            throw new IOException("The Sentinel's replies have an unknown format.");
+        }
+        var master = NodeFields.OfReply(state);
+        var (replicas, others) = (Array.ConvertAll(replicaReplies, NodeFields.OfReply), Array.ConvertAll(otherReplies, NodeFields.OfReply));
+        return new SentinelView(id, primary, master.Number("config-epoch"), master["flags"], (int)master.Number("quorum"), Up(replicas),
+            [.. others.Where(s => s.Address is not null).Select(s => (s["runid"], s.Address!))], Stopwatch.GetTimestamp())
+        {
+            Listed = [.. replicas.Concat(others).Select(node => (node.Address, node["flags"]))],
+            DownAfter = TimeSpan.FromMilliseconds((int)master.Number("down-after-milliseconds")),
+        };
+    }
+
+    private static List<SentinelReplicaView> Up(NodeFields[] replicas)
     {
         var up = new List<SentinelReplicaView>();
-        foreach (var fields in replicas.Select(r => new NodeFields(r)))
+        foreach (var fields in replicas)
         {
             if (fields["flags"].Split(',').Any(f => f is "s_down" or "o_down" or "disconnected"))
             {
@@ -49,10 +93,6 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         }
         return up;
     }
-
-    private static List<(string Id, EndPoint Node)> Known(KeyValuePair<string, string>[][] sentinels)
-        => [.. sentinels.Select(s => new NodeFields(s)).Select(f => (f["runid"], Node: NodeAddress.Parse(f["ip"], f["port"])))
-            .Where(s => s.Node is not null).Select(s => (s.Item1, s.Node!))];
 }
 
 /// <summary>One Sentinel's report about a replica.</summary>

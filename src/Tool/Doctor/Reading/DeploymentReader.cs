@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
@@ -8,6 +7,8 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <summary>Finds all nodes of a deployment, starting with the endpoints in the connection string, and reads their state.</summary>
 internal sealed class DeploymentReader(ConnectionChoice choice)
 {
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(3);
+
     private readonly List<string> _refused = [];
     private readonly List<(string Node, string Reason)> _silent = [];
     private readonly List<StreamState> _streams = [];
@@ -35,30 +36,13 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         var (sentinels, servers) = (new Dictionary<string, Sentinel>(StringComparer.Ordinal), new HashSet<EndPoint>());
         await VisitAsync(choice.Options.EndPoints, async node =>
         {
-            var id = (string)(await node.AskAsync(cancellationToken, "SENTINEL", "MYID"))!;
-            if (sentinels.ContainsKey(id))
-            {
-                return [];
-            }
-            var master = Replies.Texts(await node.AskAsync(cancellationToken, "SENTINEL", "MASTER", service));
-            servers.Add(AddressOf(master)!);
-            foreach (var replica in Replies.Items(await node.AskAsync(cancellationToken, "SENTINEL", "REPLICAS", service)))
-            {
-                servers.Add(AddressOf(Replies.Texts(replica))!);
-            }
-            string? refusal = null;
-            try
-            {
-                await node.AskAsync(cancellationToken, "SENTINEL", "CKQUORUM", service);
-            }
-            catch (RedisServerException e) when (e.Kind != RedisErrorKind.NoPermission)
-            {
-                refusal = e.Message;
-            }
-            sentinels.Add(id, new Sentinel(node.Address, node.IsLocal, node.IsOpen, Number(master, "quorum"),
-                TimeSpan.FromMilliseconds(Number(master, "down-after-milliseconds")), Number(master, "num-other-sentinels") + 1, refusal));
-            return Replies.Items(await node.AskAsync(cancellationToken, "SENTINEL", "SENTINELS", service))
-                .Select(other => AddressOf(Replies.Texts(other))!);
+            var view = await SentinelView.ReadAsync(node.Link, service, cancellationToken);
+            var others = view.Others.Select(other => other.Node).ToList();
+            // A Sentinel can have several addresses.
+            sentinels.TryAdd(view.Id,
+                new Sentinel(node.Link.Name, node.IsLocal, node.IsOpen, view.Quorum, view.DownAfter, others.Count + 1, view.Obstacle));
+            servers.UnionWith([view.Primary, .. view.Listed.Select(listed => listed.Node!).Except(others)]);
+            return others;
         }, cancellationToken);
         return sentinels.Count == 0 ? throw Unreachable($"No Sentinel knows the service '{service}'")
             : ([.. sentinels.Values.OrderBy(s => s.Address, StringComparer.Ordinal)], servers);
@@ -83,19 +67,19 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             }
             if (server.Info.Find("cluster_enabled") == "1")
             {
-                var view = ClusterView.Parse((string)(await node.AskAsync(cancellationToken, "CLUSTER", "NODES"))!, EndPointCollection.TryParse(node.Address)!);
+                var view = ClusterView.Parse((string)(await node.Link.ExecuteAsync(cancellationToken, "CLUSTER", "NODES"))!, node.Link.Node);
                 cluster ??= view;
                 return view.Nodes.Where(n => !n.IsUnknown).Select(n => n.Address!);
             }
             // Sentinels list all servers. Without Sentinels, primaries and replicas list each other.
             return !string.IsNullOrEmpty(choice.Options.ServiceName) || server.IsManaged ? []
-                : server.IsPrimary ? server.Info.Replicas.Select(r => NodeAddress.Parse(r["ip"], r["port"])!)
+                : server.IsPrimary ? server.Info.Replicas.Select(r => r.Address!)
                 : [NodeAddress.Parse(server.Info["master_host"], server.Info["master_port"])!];
         }, cancellationToken);
         return ([.. servers.Values.OrderBy(s => !s.IsPrimary).ThenBy(s => s.Address, StringComparer.Ordinal)], cluster);
     }
 
-    private async Task StreamsAsync(Node node, CancellationToken cancellationToken)
+    private async Task StreamsAsync(Visit node, CancellationToken cancellationToken)
     {
         if (choice.Options.DefaultDatabase is { } database and > 0)
         {
@@ -105,20 +89,24 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         _streams.AddRange(streams);
         if (!areAll)
         {
-            _refused.Add($"{node.Address} has too many keys, so some streams were not examined");
+            _refused.Add($"{node.Link.Name} has too many keys, so some streams were not examined");
         }
     }
 
     /// <summary>Visits the given nodes, and then all nodes that they list.</summary>
     private async Task VisitAsync(
-        IEnumerable<EndPoint> first, Func<Node, Task<IEnumerable<EndPoint>>> askAsync, CancellationToken cancellationToken)
+        IEnumerable<EndPoint> first, Func<Visit, Task<IEnumerable<EndPoint>>> askAsync, CancellationToken cancellationToken)
     {
         var (known, open) = (first.ToHashSet(), new Queue<EndPoint>(first));
         while (open.TryDequeue(out var address))
         {
             try
             {
-                await using var node = await Node.OpenAsync(address, choice, _refused, cancellationToken);
+                var reached = choice.Map?.Of(address) ?? address;
+                await using var link = new NodeLink(address, reached, choice.Options, s_bound);
+                var isLocal = reached is DnsEndPoint { Host: "localhost" } || (reached is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
+                var node = new Visit(link, isLocal, await IsOpenAsync(address, reached, cancellationToken), _refused);
+                await node.TryAsync(cancellationToken, "CLIENT", "SETNAME", Visit.ClientName);
                 foreach (var other in (await askAsync(node)).Where(known.Add))
                 {
                     open.Enqueue(other);
@@ -136,13 +124,25 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         }
     }
 
+    /// <summary>Returns true if a node accepts clients without a password.</summary>
+    private async Task<bool> IsOpenAsync(EndPoint address, EndPoint reached, CancellationToken cancellationToken)
+    {
+        var anonymous = choice.Options.Clone();
+        (anonymous.User, anonymous.Password) = (null, null);
+        await using var stranger = new NodeLink(address, reached, anonymous, s_bound);
+        try
+        {
+            return await stranger.ExecuteAsync(cancellationToken, "PING") is "PONG";
+        }
+        catch (RedisServerException e)
+        {
+            // Any other error, such as LOADING, means that the node has accepted the client.
+            return e.Kind is not (RedisErrorKind.NoAuth or RedisErrorKind.NoPermission);
+        }
+    }
+
     private UnreachableException Unreachable(string what)
         => new($"{what}: {string.Join("; ", _silent.Select(s => s.Reason).Concat(_refused).DefaultIfEmpty("there are no endpoints"))}");
-
-    private static EndPoint? AddressOf(IReadOnlyDictionary<string, string> fields) => NodeAddress.Parse(fields["ip"], fields["port"]);
-
-    private static int Number(IReadOnlyDictionary<string, string> fields, string name)
-        => int.Parse(fields[name], CultureInfo.InvariantCulture);
 }
 
 /// <summary>The exception that is thrown when no node of the deployment responds.</summary>

@@ -20,20 +20,20 @@ internal static class ServerReader
     private static readonly string[] s_dispensable =
         ["config", "info", "cluster", "command", "client", "__Booksleeve_TieBreak", "__Booksleeve_MasterChanged"];
 
-    public static async Task<Server> ReadAsync(Node node, bool isEncrypted, CancellationToken cancellationToken)
+    public static async Task<Server> ReadAsync(Visit node, bool isEncrypted, CancellationToken cancellationToken)
     {
-        var info = NodeFields.OfInfo((string)(await node.AskAsync(cancellationToken, "INFO"))!);
+        var info = NodeFields.OfInfo((string)(await node.Link.ExecuteAsync(cancellationToken, "INFO"))!);
         var settings = Replies.Texts(await node.TryAsync(cancellationToken, ["CONFIG", "GET", .. s_settings]));
         // Vendors remove CONFIG, or let it report only a few settings.
         var isManaged = settings.Count == 0 && !node.LacksPermission;
         var (roundTrip, clock) = await TimeAsync(node, cancellationToken);
-        return new Server(node.Address, node.IsLocal, isEncrypted, node.IsOpen, info, settings, roundTrip, clock,
+        return new Server(node.Link.Name, node.IsLocal, isEncrypted, node.IsOpen, info, settings, roundTrip, clock,
             await AlmightyAsync(node, cancellationToken), await RefusalsAsync(node, cancellationToken),
             node.IsLocal && !isManaged && info.Find("process_id") is { } id ? MachineOf(id) : null)
         { IsManaged = isManaged };
     }
 
-    private static async Task<(TimeSpan RoundTrip, TimeSpan Clock)> TimeAsync(Node node, CancellationToken cancellationToken)
+    private static async Task<(TimeSpan RoundTrip, TimeSpan Clock)> TimeAsync(Visit node, CancellationToken cancellationToken)
     {
         var (best, clock) = (TimeSpan.MaxValue, TimeSpan.Zero);
         for (var i = 0; i < Trips; i++)
@@ -56,13 +56,13 @@ internal static class ServerReader
     }
 
     /// <summary>Returns the services that connect as a user with all permissions. Only services give their connections a name.</summary>
-    private static async Task<IReadOnlyList<string>> AlmightyAsync(Node node, CancellationToken cancellationToken)
+    private static async Task<IReadOnlyList<string>> AlmightyAsync(Visit node, CancellationToken cancellationToken)
     {
         var clients = ((string?)await node.TryAsync(cancellationToken, "CLIENT", "LIST") ?? "").Split('\n', StringSplitOptions.RemoveEmptyEntries)
             .Select(line => line.Split(' ').Select(f => f.Split('=', 2)).Where(f => f.Length == 2)
                 .DistinctBy(f => f[0]).ToDictionary(f => f[0], f => f[1], StringComparer.Ordinal));
         var users = clients
-            .Where(c => c.GetValueOrDefault("name") is { Length: > 0 } name && name != Node.ClientName
+            .Where(c => c.GetValueOrDefault("name") is { Length: > 0 } name && name != Visit.ClientName
                 && !name.StartsWith("sentinel-", StringComparison.Ordinal))
             .GroupBy(c => c.GetValueOrDefault("user", "default"), c => c["name"].Split(':')[0], StringComparer.Ordinal);
         List<string> almighty = [];
@@ -77,13 +77,13 @@ internal static class ServerReader
         return almighty;
     }
 
-    private static async Task<IReadOnlyList<Refusal>> RefusalsAsync(Node node, CancellationToken cancellationToken)
+    private static async Task<IReadOnlyList<Refusal>> RefusalsAsync(Visit node, CancellationToken cancellationToken)
         => [.. Replies.Items(await node.TryAsync(cancellationToken, "ACL", "LOG")).Select(Replies.Fields)
             .Where(entry => entry["reason"] is "command" or "key" or "channel"
                 && !s_dispensable.Contains(((string)entry["object"]!).Split('|')[0], StringComparer.OrdinalIgnoreCase)
                 // In a cluster, StackExchange.Redis tries to write a key of random bytes to find out whether a node is a replica.
                 && !((string)entry["object"]!).Any(c => !char.IsAscii(c) || char.IsControl(c))
-                && !((string)entry["client-info"]!).Contains($" name={Node.ClientName} ", StringComparison.Ordinal))
+                && !((string)entry["client-info"]!).Contains($" name={Visit.ClientName} ", StringComparison.Ordinal))
             .GroupBy(entry => ((string)entry["username"]!, entry["reason"] switch { "command" => "+", "key" => "~", _ => "&" } + entry["object"]))
             .Select(g => new Refusal(g.Key.Item1, g.Key.Item2, g.Sum(entry => (long)entry["count"]!)))];
 

@@ -16,7 +16,7 @@ internal static class StreamsReader
     private static readonly long s_lastTime = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
 
     /// <returns>The streams, and whether the scan was completed.</returns>
-    public static async Task<(IReadOnlyList<StreamState> Streams, bool AreAll)> ReadAsync(Node node, CancellationToken cancellationToken)
+    public static async Task<(IReadOnlyList<StreamState> Streams, bool AreAll)> ReadAsync(Visit node, CancellationToken cancellationToken)
     {
         var began = Stopwatch.GetTimestamp();
         var cursor = "0";
@@ -42,7 +42,7 @@ internal static class StreamsReader
         return (streams, cursor == "0");
     }
 
-    private static async Task<StreamState?> StreamAsync(Node node, string key, CancellationToken cancellationToken)
+    private static async Task<StreamState?> StreamAsync(Visit node, string key, CancellationToken cancellationToken)
     {
         var stream = Replies.Fields(await node.TryAsync(cancellationToken, "XINFO", "STREAM", key));
         if (stream.Count == 0)

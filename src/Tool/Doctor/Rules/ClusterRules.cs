@@ -13,7 +13,7 @@ internal static class ClusterRules
         new("slots", Severity.Error,
             "Keys in these slots can be neither read nor written.",
             "start the nodes that served them, or assign the slots with redis-cli --cluster fix HOST:PORT",
-            d => d.Cluster is { } cluster && KeySlot.Count - Served(cluster) is > 0 and var missing
+            d => d.Cluster is { } cluster && KeySlot.Count - cluster.ServedSlots is > 0 and var missing
                 ? [new Fault("the cluster", string.Create(CultureInfo.InvariantCulture, $"{missing} slots have no primary"))] : []),
         new("full-coverage", Severity.Warning,
             "While one shard has no primary, all other shards reject requests too.",
@@ -34,7 +34,4 @@ internal static class ClusterRules
             d => !d.IsManaged && d.Cluster?.Nodes.Count(n => n is { IsPrimary: true, Slots.Count: > 0 }) is < LeastPrimaries and var count
                 ? [new Fault("the cluster", string.Create(CultureInfo.InvariantCulture, $"primaries with slots: {count}"))] : []),
     ];
-
-    private static int Served(ClusterView cluster)
-        => cluster.Nodes.Where(n => n is { IsPrimary: true, IsFailed: false }).Sum(n => n.Slots.Sum(r => r.Last - r.First + 1));
 }

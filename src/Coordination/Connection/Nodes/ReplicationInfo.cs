@@ -1,7 +1,6 @@
 using System.Net;
-using AspireRedis.Coordination.Connection;
 
-namespace AspireRedis.Regions;
+namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
 /// Describes the replication state of a server (<c>INFO replication</c>). Two replication IDs identify the server's history:
@@ -19,24 +18,41 @@ namespace AspireRedis.Regions;
 internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool IsLinked, string Id, string SecondId, long Offset,
     long SecondOffset, IReadOnlyList<ReplicaInfo> Replicas, TimeSpan? SilentFor)
 {
-    /// <exception cref="IOException">A field is missing or invalid.</exception>
+    /// <summary>Gets the replicas that are in sync.</summary>
+    public IReadOnlyList<ReplicaInfo> InSync { get; } = [.. Replicas.Where(r => r.IsOnline)];
+
+    /// <summary>Gets the number of bytes that the slowest replica in sync has not acknowledged yet.</summary>
+    public long LagBytes => InSync.Select(r => r.LagBytes).DefaultIfEmpty().Max();
+
+    /// <summary>Gets the longest time since the last acknowledgement of a replica in sync.</summary>
+    public TimeSpan Lag => InSync.Select(r => r.Lag).DefaultIfEmpty().Max();
+
+    public static async Task<ReplicationInfo> ReadAsync(NodeLink server, CancellationToken cancellationToken)
+        => Parse((string)(await server.ExecuteAsync(cancellationToken, "INFO", "replication").ConfigureAwait(false))!);
+
+    /// <summary>Parses a reply to <c>INFO</c>. Missing fields get neutral values, because managed services leave out many.</summary>
     public static ReplicationInfo Parse(string text)
     {
         var info = NodeFields.OfInfo(text);
-        var isPrimary = info["role"] == "master";
+        var isPrimary = info.Find("role") is null or "master";
+        // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the offset of its
+        // backlog.
+        var offset = info.FindNumber("slave_repl_offset") ?? info.FindNumber("master_repl_offset") ?? 0;
         return new ReplicationInfo(
             isPrimary,
-            isPrimary ? null : NodeAddress.Parse(info["master_host"], info["master_port"]),
-            isPrimary || info["master_link_status"] == "up",
-            info["master_replid"], info["master_replid2"],
-            // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the offset of its
-            // backlog.
-            info.FindNumber("slave_repl_offset") ?? info.FindNumber("master_repl_offset") ?? 0,
-            info.FindNumber("second_repl_offset") ?? -1,
-            [.. info.Replicas.Select(r => new ReplicaInfo(
-                NodeAddress.Parse(r["ip"], r["port"]), r["state"] == "online", r.Number("offset")))],
+            isPrimary ? null : NodeAddress.Parse(info.Find("master_host"), info.Find("master_port")),
+            isPrimary || info.Find("master_link_status") == "up",
+            info.Find("master_replid") ?? "", info.Find("master_replid2") ?? "", offset, info.FindNumber("second_repl_offset") ?? -1,
+            [.. info.Replicas.Select(ReplicaOf)],
             // If the connection is down, Redis reports how long it has been down, but not when the last data arrived.
             info.FindSeconds("master_link_down_since_seconds") ?? info.FindSeconds("master_last_io_seconds_ago"));
+
+        ReplicaInfo ReplicaOf(NodeFields replica)
+        {
+            var acknowledged = replica.FindNumber("offset") ?? 0;
+            return new(replica.Address, replica.Find("state") == "online", acknowledged, Math.Max(0, offset - acknowledged),
+                replica.FindSeconds("lag") ?? TimeSpan.Zero);
+        }
     }
 
     /// <summary>
@@ -51,7 +67,7 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
             foreach (var (same, otherLimit) in other.History())
             {
                 var common = Math.Min(limit, otherLimit);
-                if (id == same && (best is null || common > best.Value.Offset))
+                if (id.Length > 0 && id == same && (best is null || common > best.Value.Offset))
                 {
                     best = (id, common);
                 }
@@ -74,4 +90,6 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
 /// <param name="Node">The address that the replica announces.</param>
 /// <param name="IsOnline">Whether the replica is in sync.</param>
 /// <param name="Offset">The offset that the replica has acknowledged.</param>
-internal sealed record ReplicaInfo(EndPoint? Node, bool IsOnline, long Offset);
+/// <param name="LagBytes">The number of bytes that the replica has not acknowledged.</param>
+/// <param name="Lag">The time since the last acknowledgement, in whole seconds. Replicas send one every second.</param>
+internal sealed record ReplicaInfo(EndPoint? Node, bool IsOnline, long Offset, long LagBytes, TimeSpan Lag);

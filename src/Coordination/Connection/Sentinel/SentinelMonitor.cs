@@ -1,0 +1,86 @@
+using System.Net;
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Connection;
+
+/// <summary>Keeps the last report of one Sentinel, and receives its messages. Safe for concurrent use.</summary>
+internal sealed class SentinelMonitor : IAsyncDisposable
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_reconnect = TimeSpan.FromMilliseconds(500);
+
+    private readonly string _service;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _listening;
+
+    /// <param name="options">The credentials, the TLS settings and the tunnel.</param>
+    /// <param name="node">The address of the Sentinel.</param>
+    /// <param name="service">The name of the primary.</param>
+    /// <param name="onMessage">Receives the channel and the text of each message; null to receive no messages.</param>
+    public SentinelMonitor(ConfigurationOptions options, EndPoint node, string service, Action<SentinelMonitor, string, string>? onMessage)
+    {
+        var own = options.Clone();
+        CurrentCredentials.UseForSentinel(own);
+        Link = new NodeLink(node, reachedAt: null, own, s_bound);
+        _service = service;
+        _listening = onMessage is null ? Task.CompletedTask : Background.Run(() => ListenAsync(onMessage, _stopping.Token));
+    }
+
+    public NodeLink Link { get; }
+
+    public EndPoint Node => Link.Node;
+
+    /// <summary>Gets the Sentinel's last report; null if the last request failed.</summary>
+    public SentinelView? View { get; private set; }
+
+    /// <summary>Gets the error reply to the last request, for example because a permission is missing; null if there was none.</summary>
+    public RedisServerException? Refusal { get; private set; }
+
+    /// <summary>Requests a new report. Returns null if the Sentinel does not answer or monitors no primary.</summary>
+    public async Task<SentinelView?> RefreshAsync()
+    {
+        try
+        {
+            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _stopping.Token).ConfigureAwait(false), null);
+        }
+        catch (Exception e) when (_stopping.IsCancellationRequested || e.IsRedisError())
+        {
+            (View, Refusal) = (null, e as RedisServerException);
+        }
+        return View;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _listening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Link.DisposeAsync().ConfigureAwait(false);
+        _stopping.Dispose();
+    }
+
+    private async Task ListenAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
+    {
+        while (true)
+        {
+            try
+            {
+                var stream = await Link.OpenAsync(stopping).ConfigureAwait(false);
+                await using var streamScope = stream.ConfigureAwait(false);
+                await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
+                while (true)
+                {
+                    if (await stream.ReadAsync(stopping).ConfigureAwait(false) is object?[] and ["pmessage", _, string channel, string text])
+                    {
+                        onMessage(this, channel, text);
+                    }
+                }
+            }
+            catch (Exception) when (!stopping.IsCancellationRequested)
+            {
+                // RefreshAsync reports why the Sentinel is unavailable, and its reports replace the messages that were missed.
+                await Task.Delay(s_reconnect, stopping).ConfigureAwait(false);
+            }
+        }
+    }
+}
