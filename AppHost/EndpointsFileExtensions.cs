@@ -1,7 +1,6 @@
 using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Hosting;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -15,8 +14,6 @@ namespace AspireRedis.AppHost;
 /// </summary>
 internal static class EndpointsFileExtensions
 {
-    private const string Password = "password=";
-
     public static void WriteEndpointsFile(
         this IDistributedApplicationBuilder builder, IResourceBuilder<IResourceWithConnectionString> redis, Shop shop, ShopKeys keys,
         IResourceBuilder<RedisRegionsResource>? regions, Shop? standby, bool withDashboard, bool printsMessage)
@@ -109,19 +106,19 @@ internal static class EndpointsFileExtensions
         if (regions is null)
         {
             var connection = await redis.Resource.GetConnectionStringAsync(cancellationToken);
-            return [("REDIS_USER", "default"), ("REDIS_PASSWORD", PasswordIn(connection))];
+            return [("REDIS_USER", "default"), ("REDIS_PASSWORD", Setting("password=", connection))];
         }
         var settings = await regions.ControlSettingsAsync(cancellationToken);
         return
         [
-            ("REDIS_USER", RedisRegionUsers.Control),
-            ("REDIS_PASSWORD", PasswordIn(settings["Regions:Regions:0:ConnectionString"])),
-            ("REDIS_PASSWORD_STANDBY", PasswordIn(settings["Regions:Regions:1:ConnectionString"])),
+            ("REDIS_USER", Setting("user=", settings["Regions:Regions:0:ConnectionString"])),
+            ("REDIS_PASSWORD", Setting("password=", settings["Regions:Regions:0:ConnectionString"])),
+            ("REDIS_PASSWORD_STANDBY", Setting("password=", settings["Regions:Regions:1:ConnectionString"])),
             ("LOCK_PASSWORD", await regions.Resource.Witnesses.PasswordParameter!.GetValueAsync(cancellationToken) ?? ""),
         ];
 
-        static string PasswordIn(string? connectionString) => connectionString!.Split(',')
-            .First(word => word.StartsWith(Password, StringComparison.Ordinal))[Password.Length..];
+        static string Setting(string prefix, string? connectionString) => connectionString!.Split(',')
+            .First(word => word.StartsWith(prefix, StringComparison.Ordinal))[prefix.Length..];
     }
 
     private static string AddressesOf(RedisDeploymentResource? deployment, params RedisRole[] roles)

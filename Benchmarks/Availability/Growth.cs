@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using OxyPlot;
 using OxyPlot.Axes;

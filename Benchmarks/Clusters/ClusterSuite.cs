@@ -4,6 +4,7 @@ using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Benchmarks.Streams;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Regions;
 using AspireRedis.Topology;

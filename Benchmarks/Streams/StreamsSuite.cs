@@ -1,4 +1,5 @@
 using System.Globalization;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 

@@ -223,7 +223,8 @@ public sealed class ModelTests
     public void Kept_data_of_processes_keeps_the_ports_by_which_the_nodes_know_each_other()
     {
         using var directory = new TemporaryDirectory();
-        var earlier = RedisTopology.Create(new RedisTopologyOptions(), new Queue<int>(PortsOfAnEarlierRun(6)).Dequeue);
+        var earlierPorts = new Queue<int>(PortsOfAnEarlierRun(6));
+        var earlier = RedisTopology.Create(new RedisTopologyOptions(), (_, _) => new("127.0.0.1", earlierPorts.Dequeue()));
         earlier.WriteConfiguration(directory.Path);
         var builder = OwnModel.Create("executable");
         var redis = builder.AddRedisSentinel("data").WithDataDirectory(directory.Path).Resource;

@@ -41,7 +41,8 @@ public sealed class PortTests
         using var directory = new TemporaryDirectory();
         var redis = OwnModel.Create("executable").AddRedisSentinel("data").WithReplicas(replicas);
         // The earlier run had two replicas. It used the ports that the nodes have now, but in reverse order.
-        var earlier = RedisTopology.Create(new RedisTopologyOptions { Replicas = 2 }, new Stack<int>(Ports().Values).Pop);
+        var reversed = new Stack<int>(Ports().Values);
+        var earlier = RedisTopology.Create(new RedisTopologyOptions { Replicas = 2 }, (_, _) => new("127.0.0.1", reversed.Pop()));
         earlier.WriteConfiguration(directory.Path);
 
         redis.WithDataDirectory(directory.Path);

@@ -1,4 +1,5 @@
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 using StackExchange.Redis;

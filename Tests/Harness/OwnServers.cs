@@ -1,5 +1,5 @@
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Harness;
 

@@ -1,7 +1,7 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Harness;
 

@@ -1,4 +1,4 @@
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 
 namespace AspireRedis.Harness;
 

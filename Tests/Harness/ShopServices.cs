@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using AspireRedis.Contracts;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Harness;

@@ -23,7 +23,7 @@ public sealed class LocalCluster : IAsyncDisposable
     }
 
     /// <summary>Gets the topology of the cluster.</summary>
-    public RedisClusterTopology Topology { get; }
+    internal RedisClusterTopology Topology { get; }
 
     /// <summary>Gets the path of the directory that contains one directory for each node.</summary>
     public string Directory { get; }
@@ -36,7 +36,7 @@ public sealed class LocalCluster : IAsyncDisposable
 
     /// <summary>Gets the process of a node.</summary>
     /// <param name="node">A node of <see cref="Topology"/>.</param>
-    public RedisProcess this[RedisNode node] => _processes[(node ?? throw new ArgumentNullException(nameof(node))).Name];
+    internal RedisProcess this[RedisNode node] => _processes[(node ?? throw new ArgumentNullException(nameof(node))).Name];
 
     /// <summary>Starts all nodes, forms the cluster if the nodes are new, and waits until the cluster is healthy.</summary>
     /// <param name="topology">The topology to start.</param>
@@ -49,7 +49,7 @@ public sealed class LocalCluster : IAsyncDisposable
     /// <c>redis-server</c> was not found, or a node exited immediately after it started.
     /// </exception>
     /// <exception cref="TimeoutException">The cluster did not become healthy in time. The message says what is missing.</exception>
-    public static async Task<LocalCluster> StartAsync(RedisClusterTopology topology, string directory, bool deleteDirectory = false,
+    internal static async Task<LocalCluster> StartAsync(RedisClusterTopology topology, string directory, bool deleteDirectory = false,
         TimeSpan? bound = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(topology);
@@ -68,7 +68,7 @@ public sealed class LocalCluster : IAsyncDisposable
                     cluster._processes.Add(node.Name, process);
                 }
             }));
-            await topology.FormAsync(bound ?? DefaultBound, cancellationToken);
+            await cluster.Control.FormAsync(bound ?? DefaultBound, cancellationToken);
             return cluster;
         }
         catch
@@ -91,7 +91,7 @@ public sealed class LocalCluster : IAsyncDisposable
     /// <param name="slot">The slot.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="InvalidOperationException">No reachable node knows a primary for the slot.</exception>
-    public Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken = default)
+    internal Task<RedisNode> PrimaryOfAsync(int slot, CancellationToken cancellationToken = default)
         => Control.PrimaryOfAsync(slot, cancellationToken);
 
     /// <summary>
@@ -103,7 +103,7 @@ public sealed class LocalCluster : IAsyncDisposable
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The new primary.</returns>
     /// <exception cref="TimeoutException">The time limit elapsed.</exception>
-    public async Task<RedisNode> WaitForPrimaryOtherThanAsync(int slot, RedisNode node, TimeSpan? bound = null,
+    internal async Task<RedisNode> WaitForPrimaryOtherThanAsync(int slot, RedisNode node, TimeSpan? bound = null,
         CancellationToken cancellationToken = default)
     {
         var primary = node;
@@ -124,7 +124,7 @@ public sealed class LocalCluster : IAsyncDisposable
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. To complete a cancelled move, call the method again.
     /// </param>
-    public Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
+    internal Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
         => Control.MoveSlotAsync(slot, from, to, cancellationToken);
 
     /// <summary>Stops every node. Deletes the directory if <c>deleteDirectory</c> was true.</summary>

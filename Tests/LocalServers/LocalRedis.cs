@@ -1,4 +1,5 @@
 using System.Collections.ObjectModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Processes;
 using AspireRedis.Topology;
 
@@ -27,7 +28,7 @@ public sealed class LocalRedis : IAsyncDisposable
     }
 
     /// <summary>Gets the current topology. <see cref="ReplaceSentinelsAsync"/> changes it.</summary>
-    public RedisTopology Topology { get; private set; }
+    internal RedisTopology Topology { get; private set; }
 
     /// <summary>Gets the path of the directory that contains one directory for each node.</summary>
     public string Directory { get; }
@@ -37,7 +38,7 @@ public sealed class LocalRedis : IAsyncDisposable
 
     /// <summary>Gets the process of a node.</summary>
     /// <param name="node">A node of <see cref="Topology"/>.</param>
-    public RedisProcess this[RedisNode node] => _processes[(node ?? throw new ArgumentNullException(nameof(node))).Name];
+    internal RedisProcess this[RedisNode node] => _processes[(node ?? throw new ArgumentNullException(nameof(node))).Name];
 
     /// <summary>
     /// Starts the servers, then the Sentinels, then the lock nodes, and then calls <see cref="WaitUntilCompleteAsync"/>. If the directory
@@ -56,7 +57,7 @@ public sealed class LocalRedis : IAsyncDisposable
     /// <exception cref="TimeoutException">
     /// A node did not respond, or the topology did not become healthy in time. The message says what is missing.
     /// </exception>
-    public static async Task<LocalRedis> StartAsync(
+    internal static async Task<LocalRedis> StartAsync(
         RedisTopology topology,
         string directory,
         bool deleteDirectory = false,
@@ -90,7 +91,7 @@ public sealed class LocalRedis : IAsyncDisposable
         Poll.UntilAsync(_probe.MissingAsync, bound ?? DefaultBound, "the Redis topology is healthy", cancellationToken);
 
     /// <inheritdoc cref="RedisTopologyProbe.CurrentPrimaryAsync"/>
-    public Task<RedisNode> CurrentPrimaryAsync(CancellationToken cancellationToken = default)
+    internal Task<RedisNode> CurrentPrimaryAsync(CancellationToken cancellationToken = default)
         => _probe.CurrentPrimaryAsync(cancellationToken);
 
     /// <summary>Waits for a failover, that is, until a server other than <paramref name="node"/> reports that it is the primary.</summary>
@@ -99,7 +100,7 @@ public sealed class LocalRedis : IAsyncDisposable
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The new primary.</returns>
     /// <exception cref="TimeoutException">The time limit elapsed.</exception>
-    public async Task<RedisNode> WaitForPrimaryOtherThanAsync(RedisNode node, TimeSpan? bound = null,
+    internal async Task<RedisNode> WaitForPrimaryOtherThanAsync(RedisNode node, TimeSpan? bound = null,
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(node);
@@ -128,7 +129,7 @@ public sealed class LocalRedis : IAsyncDisposable
     /// <param name="bound">The time limit for each step. Default <see cref="DefaultBound"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="TimeoutException">The new Sentinels did not find all nodes in time. The message says what is missing.</exception>
-    public async Task ReplaceSentinelsAsync(Func<RedisNode, RedisAddress>? place = null, bool reset = true, TimeSpan? bound = null,
+    internal async Task ReplaceSentinelsAsync(Func<RedisNode, RedisAddress>? place = null, bool reset = true, TimeSpan? bound = null,
         CancellationToken cancellationToken = default)
     {
         var (old, former) = (Topology, Of(Topology.Sentinels).ToList());

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 
 namespace AspireRedis.LocalServers;
@@ -99,7 +100,7 @@ public sealed class LocalRegions : IAsyncDisposable
     /// <param name="region">The region that the process runs in.</param>
     /// <param name="control">Whether the process is an agent or an operator's tool.</param>
     /// <param name="user">
-    /// One of <see cref="RedisTopologyOptions.ServiceUsers"/>, or null for the service user that all services share.
+    /// One of <see cref="RedisNodeOptions.ServiceUsers"/>, or null for the service user that all services share.
     /// </param>
     public Dictionary<string, string?> SettingsOf(string region, bool control, string? user = null)
         => ConfigurationOf(region, control, user).ToDictionary(s => s.Key.Replace(":", "__", StringComparison.Ordinal), s => s.Value);

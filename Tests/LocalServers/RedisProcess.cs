@@ -21,13 +21,13 @@ public sealed class RedisProcess : IAsyncDisposable
     // after its first sync.
     private static readonly TimeSpan s_refusedStop = TimeSpan.FromMilliseconds(500);
 
-    private readonly INodeLayout _layout;
+    private readonly NodeLayout _layout;
     private readonly string _root;
     private readonly RedisServerBinary _binary;
     private readonly SemaphoreSlim _transition = new(1);
     private volatile ChildProcess? _child;
 
-    private RedisProcess(RedisNode node, string root, INodeLayout layout, RedisServerBinary binary)
+    private RedisProcess(RedisNode node, string root, NodeLayout layout, RedisServerBinary binary)
     {
         _layout = layout;
         _root = root;
@@ -36,7 +36,7 @@ public sealed class RedisProcess : IAsyncDisposable
     }
 
     /// <summary>Gets the node that runs in this process.</summary>
-    public RedisNode Node { get; }
+    internal RedisNode Node { get; }
 
     /// <summary>Gets the path of the directory with the node's configuration, data and log.</summary>
     public string Directory => RedisTopology.DirectoryOf(Node, _root);
@@ -96,7 +96,7 @@ public sealed class RedisProcess : IAsyncDisposable
         return StartAsync(node, root, cluster, binary, bound, cancellationToken);
     }
 
-    private static async Task<RedisProcess> StartAsync(RedisNode node, string root, INodeLayout layout, RedisServerBinary? binary,
+    private static async Task<RedisProcess> StartAsync(RedisNode node, string root, NodeLayout layout, RedisServerBinary? binary,
         TimeSpan? bound, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(node);

@@ -21,12 +21,12 @@ public static class TestRunTls
     private static readonly Lazy<RedisTls?> s_everywhere = new(FindEverywhere);
 
     /// <summary>Gets certificates for local servers. Connection strings must specify the CA file.</summary>
-    public static RedisTls Certificates => s_certificates.Value;
+    internal static RedisTls Certificates => s_certificates.Value;
 
     /// <summary>
     /// Gets certificates whose CA the test process and its children already trust. Connection strings need only <c>ssl=true</c>.
     /// </summary>
-    public static RedisTls TrustedCertificates
+    internal static RedisTls TrustedCertificates
     {
         get
         {

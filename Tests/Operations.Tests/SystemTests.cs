@@ -1,7 +1,7 @@
 using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 using Xunit;
 using static AspireRedis.Operations.Tests.PageHost;

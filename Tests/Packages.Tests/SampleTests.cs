@@ -1,6 +1,6 @@
 using System.Globalization;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests;

@@ -51,7 +51,6 @@ public sealed partial class SnippetTests
     [InlineData("src/DistributedLock/README.md")]
     [InlineData("src/Hosting/README.md")]
     [InlineData("src/Testing/README.md")]
-    [InlineData("src/Topology/README.md")]
     public void The_read_me_has_code(string document)
         => Assert.NotEmpty(Block().Matches(File.ReadAllText(Path.Combine(Repository.Root, document))));
 

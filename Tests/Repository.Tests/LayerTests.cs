@@ -27,7 +27,7 @@ public sealed partial class LayerTests
     };
 
     private static readonly string[] s_usualNamespaces =
-        ["AspireRedis.Coordination", "Microsoft.AspNetCore.Builder", "Microsoft.Extensions.Hosting"];
+        ["AspireRedis.Coordination", "AspireRedis.Hosting", "Microsoft.AspNetCore.Builder", "Microsoft.Extensions.Hosting"];
 
     private static readonly List<Package> s_packages = [.. SourceTree.Files(".csproj").Select(Package.Read).OfType<Package>()];
 
@@ -69,6 +69,7 @@ public sealed partial class LayerTests
     [Theory]
     [InlineData("src/Coordination")]
     [InlineData("src/AspNetCore")]
+    [InlineData("src/Hosting")]
     public void One_using_directive_reaches_every_public_type(string package)
         => SourceTreeTests.AssertNone(SourceTree.Lines($"{package}/PublicAPI.Unshipped.txt")
             .Where(line => Regex.IsMatch(line, @"^AspireRedis\.[\w.]+$") && line.Count(c => c == '.') != 2));

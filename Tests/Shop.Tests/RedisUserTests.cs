@@ -1,6 +1,6 @@
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests;

@@ -1,3 +1,4 @@
+using AspireRedis.Hosting;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;
@@ -18,9 +19,8 @@ public sealed class RedisTopologyOptionsTests
         { "DownAfter", new() { DownAfter = TimeSpan.MaxValue, FailoverTimeout = TimeSpan.MaxValue } },
         { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.FromSeconds(1) } },
         { "FailoverTimeout", new() { FailoverTimeout = TimeSpan.MaxValue } },
-        { "Persistence", new() { Persistence = null! } },
-        { "Persistence", new() { Persistence = new(true, (AppendFsync)9) } },
-        { "LockNodePersistence", new() { LockNodePersistence = new(true, (AppendFsync)9) } },
+        { "Persistence", new() { Persistence = (RedisPersistence)9 } },
+        { "LockNodePersistence", new() { LockNodePersistence = (RedisPersistence)9 } },
         { "Host", new() { Host = "localhost" } },
         { "Host", new() { Host = null! } },
         { "Bind", new() { Bind = " " } },

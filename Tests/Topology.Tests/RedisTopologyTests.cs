@@ -1,5 +1,6 @@
 using System.Net;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;
@@ -75,7 +76,7 @@ public sealed class RedisTopologyTests
         requirepass "p\"\\"
         user repl on #4e2770b74e8a0821e52f93d7bb0b0e19abf8bed83a1d0223842d8c4e45745e91 +psync +replconf +ping
         user sentinel on #0a2494fdcedcbb1c38888392a466f7b72d26939042ed6c86e69fca9898635ccd &* {SentinelOnServers}
-        save ""
+        save 3600 1
         appendonly yes
         appendfsync always
         repl-diskless-sync-delay 0
@@ -93,7 +94,7 @@ public sealed class RedisTopologyTests
         TextOf(
             "redis-2",
             s_full with { Password = "p\"\\", Bind = "* -::*", ServerSettings = ["maxmemory 100mb"],
-                Persistence = new(false, AppendFsync.Always) },
+                Persistence = RedisPersistence.AofAlways },
             "/my data"));
 
     [Fact]
@@ -215,7 +216,7 @@ public sealed class RedisTopologyTests
         var placed = RedisTopology.Create(s_full, (_, role) => new($"10.0.0.{++number}", role == RedisRole.Sentinel ? 26379 : 6379));
 
         Assert.Equal("10.0.0.3:26379,10.0.0.4:26379,serviceName=shop", placed.ConnectionString);
-        Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, () => 7000));
+        Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, (_, _) => new("127.0.0.1", 7000)));
         Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, 65535));
         Assert.Throws<ArgumentException>(() => RedisTopology.Create(s_full, (_, _) => new("redis", 6379)));
     }

@@ -1,3 +1,4 @@
+using AspireRedis.Hosting;
 using Xunit;
 
 namespace AspireRedis.Topology.Tests;

@@ -2,7 +2,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
 
@@ -74,10 +73,7 @@ public static class RedisClusterBuilderExtensions
         TimeSpan timeout)
         => builder.WithCluster(o => o with { NodeTimeout = timeout });
 
-    /// <summary>
-    /// Changes the options of the cluster. To set a password, call <see cref="RedisDeploymentBuilderExtensions.WithPassword"/> instead.
-    /// Addresses in the options are ignored, because they are assigned when the application starts.
-    /// </summary>
+    /// <summary>Changes the options of the cluster.</summary>
     /// <param name="builder">The resource builder for the cluster.</param>
     /// <param name="change">Receives the current options and returns the new ones.</param>
     /// <returns>The same builder.</returns>
@@ -89,7 +85,6 @@ public static class RedisClusterBuilderExtensions
         ArgumentNullException.ThrowIfNull(change);
         var options = change(builder.Resource.Options);
         options.Validate();
-        RedisDeployments.RefusePassword(options.Password, options.Tls, nameof(change));
         builder.Resource.Options = options;
         RedisDeployments.Arrange(builder);
         return builder;

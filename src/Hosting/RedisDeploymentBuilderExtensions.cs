@@ -8,10 +8,7 @@ namespace AspireRedis.Hosting;
 /// <summary>Provides extension methods that configure a Redis deployment in an Aspire application.</summary>
 public static class RedisDeploymentBuilderExtensions
 {
-    /// <summary>
-    /// Changes the options of the deployment. To set a password, call <see cref="WithPassword"/> instead. Addresses in the options are
-    /// ignored, because they are assigned when the application starts.
-    /// </summary>
+    /// <summary>Changes the options of the deployment.</summary>
     /// <param name="builder">The resource builder for the deployment.</param>
     /// <param name="change">Receives the current options and returns the new ones.</param>
     /// <returns>The same builder.</returns>
@@ -24,7 +21,6 @@ public static class RedisDeploymentBuilderExtensions
         ArgumentNullException.ThrowIfNull(change);
         var options = change(builder.Resource.Options);
         options.Validate();
-        RedisDeployments.RefusePassword(options.Password, options.Tls, nameof(change));
         builder.Resource.Options = options;
         RedisDeployments.Arrange(builder);
         return builder;

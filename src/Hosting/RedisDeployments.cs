@@ -56,20 +56,6 @@ internal static class RedisDeployments
         }
     }
 
-    /// <summary>Rejects passwords and TLS settings in the options, because the connection string would not contain them.</summary>
-    /// <exception cref="ArgumentException">The options contain a password or TLS settings.</exception>
-    public static void RefusePassword(string? password, RedisTls? tls, string parameterName)
-    {
-        if (tls is not null)
-        {
-            throw new ArgumentException("The options must not contain TLS settings. Call WithTls instead.", parameterName);
-        }
-        if (password is not null)
-        {
-            throw new ArgumentException("The options must not contain a password. Call WithPassword instead.", parameterName);
-        }
-    }
-
     private static IRedisNodeResource AddNode<T>(IResourceBuilder<T> deployment, string nodeName, RedisRole role)
         where T : RedisDeploymentResource
     {

@@ -2,7 +2,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
 
@@ -119,7 +118,7 @@ public static class RedisRegionsBuilderExtensions
     /// <param name="connectionName">The name of the connection string. Default <c>redis</c>.</param>
     /// <param name="user">
     /// The service's Redis user, which was added with <see cref="RedisDeploymentBuilderExtensions.WithUser"/>. Null, the default, means
-    /// <see cref="RedisRegionUsers.Application"/>.
+    /// the user <c>app</c>, which all services can share.
     /// </param>
     /// <returns>The same builder.</returns>
     public static IResourceBuilder<T> WithRegion<T>(this IResourceBuilder<T> builder, IResourceBuilder<RedisRegionsResource> regions,

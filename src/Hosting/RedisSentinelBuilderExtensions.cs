@@ -2,7 +2,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using AspireRedis.Hosting;
 
 namespace AspireRedis.Topology;
 
@@ -30,10 +31,10 @@ internal sealed class ConfigurationWriter
     }
 
     /// <summary>Adds the settings that all nodes have: address, TLS, data directory and password.</summary>
-    public void Node(RedisNode node, string? bind, RedisLogin? login, string? password, RedisTls? tls, string dataDirectory)
+    public void Node(RedisNode node, RedisNodeOptions options, string dataDirectory)
     {
-        Raw($"bind {bind ?? node.Host}");
-        if (tls is null)
+        Raw($"bind {options.Bind ?? node.Host}");
+        if (options.Tls is not { } tls)
         {
             Line("port", node.Port);
         }
@@ -48,27 +49,22 @@ internal sealed class ConfigurationWriter
             // Sentinels also need this setting, for their connections to servers and other Sentinels.
             Line("tls-replication", "yes");
         }
-        Line("protected-mode", login is null ? "no" : "yes");
+        Line("protected-mode", options.Login is null ? "no" : "yes");
         Line("daemonize", "no");
         Line("dir", dataDirectory);
-        if (password is not null)
+        if (options.Password is { } password)
         {
             Line("requirepass", password);
         }
     }
 
-    public void Persistence(RedisPersistence persistence)
+    public void Persistence(RedisPersistence persistence) => RawAll(persistence switch
     {
-        Raw(!persistence.Snapshots ? "save \"\""
-            : persistence.AppendOnly == AppendFsync.Off ? "save 3600 1 300 100 60 10000"
-            // If there is an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
-            : "save 3600 1");
-        Line("appendonly", persistence.AppendOnly == AppendFsync.Off ? "no" : "yes");
-        if (persistence.AppendOnly != AppendFsync.Off)
-        {
-            Line("appendfsync", persistence.AppendOnly == AppendFsync.Always ? "always" : "everysec");
-        }
-    }
+        RedisPersistence.None => ["save \"\"", "appendonly no"],
+        RedisPersistence.Rdb => ["save 3600 1 300 100 60 10000", "appendonly no"],
+        // If there is an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
+        _ => ["save 3600 1", "appendonly yes", $"appendfsync {(persistence == RedisPersistence.AofAlways ? "always" : "everysec")}"],
+    });
 
     /// <summary>Adds the settings for replication and the memory limit.</summary>
     public void CopiesAndMemory()

@@ -8,7 +8,7 @@ namespace AspireRedis.Topology;
 /// <summary>Reads the state of a deployment's nodes, and judges their health. Safe for concurrent use.</summary>
 /// <param name="layout">The nodes to query.</param>
 /// <param name="reachedAt">Returns the address at which this process reaches a node; null to use the node's own address.</param>
-internal abstract class DeploymentProbe(INodeLayout layout, Func<RedisNode, RedisAddress>? reachedAt)
+internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, RedisAddress>? reachedAt)
 {
     /// <summary>Connects to a node, runs one command, and disconnects.</summary>
     /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>

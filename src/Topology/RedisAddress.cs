@@ -8,15 +8,15 @@ namespace AspireRedis.Topology;
 /// <summary>The address at which a Redis node listens.</summary>
 /// <param name="Host">The IP address. Host names do not work, because the Sentinels are configured not to resolve them.</param>
 /// <param name="Port">The TCP port.</param>
-public readonly record struct RedisAddress(string Host, int Port)
+internal readonly record struct RedisAddress(string Host, int Port)
 {
-    internal IPEndPoint EndPoint => new(IPAddress.Parse(Host), Port);
+    public IPEndPoint EndPoint => new(IPAddress.Parse(Host), Port);
 
     /// <summary>Returns a client for the node at this address.</summary>
     /// <param name="login">The credentials; null for none.</param>
     /// <param name="tls">The TLS settings; null for plain text.</param>
     /// <param name="timeout">The timeout for connecting and for each command; null means 5 seconds.</param>
-    internal NodeLink Link(RedisLogin? login, RedisTls? tls, TimeSpan? timeout = null)
+    public NodeLink Link(RedisLogin? login, RedisTls? tls, TimeSpan? timeout = null)
     {
         var options = new ConfigurationOptions
         {
@@ -27,7 +27,7 @@ public readonly record struct RedisAddress(string Host, int Port)
     }
 
     /// <summary>Connects to the node at this address, runs one command, and disconnects.</summary>
-    internal async Task<object?> ExecuteAsync(RedisLogin? login, RedisTls? tls, CancellationToken token, params object[] command)
+    public async Task<object?> ExecuteAsync(RedisLogin? login, RedisTls? tls, CancellationToken token, params object[] command)
     {
         await using var link = Link(login, tls);
         return await link.ExecuteAsync(token, command);

@@ -1,3 +1,5 @@
+using AspireRedis.Hosting;
+
 namespace AspireRedis.Topology;
 
 /// <summary>A node of a <see cref="RedisTopology"/> or a <see cref="RedisClusterTopology"/>. Immutable.</summary>
@@ -7,7 +9,7 @@ namespace AspireRedis.Topology;
 /// <param name="Role">The initial role.</param>
 /// <param name="Host">The IP address for clients and other nodes.</param>
 /// <param name="Port">The TCP port.</param>
-public sealed record RedisNode(string Name, RedisRole Role, string Host, int Port)
+internal sealed record RedisNode(string Name, RedisRole Role, string Host, int Port)
 {
     /// <summary>Gets the host and the port.</summary>
     public RedisAddress Address => new(Host, Port);

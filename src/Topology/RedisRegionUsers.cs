@@ -11,7 +11,7 @@ namespace AspireRedis.Topology;
 /// region's servers and reconfigure them. The passwords are derived from the secret with HMAC-SHA256, so nobody can calculate one password
 /// from another.
 /// </remarks>
-public sealed class RedisRegionUsers
+internal sealed class RedisRegionUsers
 {
     /// <summary>
     /// The administrator of servers and Sentinels, with all permissions. This user is for operators, tools and the agents of both regions.
@@ -44,7 +44,6 @@ public sealed class RedisRegionUsers
     /// <exception cref="ArgumentException">The secret is too short.</exception>
     public static RedisRegionUsers FromSecret(string secret)
     {
-        ArgumentNullException.ThrowIfNull(secret);
         return secret.Length >= MinimumSecretLength ? new RedisRegionUsers(secret)
             : throw new ArgumentException($"The secret of a region must have at least {MinimumSecretLength} characters.", nameof(secret));
     }
@@ -55,17 +54,13 @@ public sealed class RedisRegionUsers
     /// <summary>Returns the password of a user.</summary>
     /// <param name="user">The name of the user, such as <see cref="Application"/>.</param>
     /// <returns>32 hexadecimal digits.</returns>
-    public string PasswordOf(string user)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(user);
-        return _users.PasswordOf(user);
-    }
+    public string PasswordOf(string user) => _users.PasswordOf(user);
 
     /// <summary>Gets the users that also exist in deployments without regions.</summary>
-    internal DeploymentUsers Common => _users;
+    public DeploymentUsers Common => _users;
 
     /// <summary>Returns the <c>user</c> lines for <c>redis.conf</c> that <see cref="Common"/> does not contain.</summary>
-    internal IEnumerable<string> OnServers() =>
+    public IEnumerable<string> OnServers() =>
     [
         // Nobody can log in as this user, but it needs all permissions, because Redis replays the append-only file as this user. Without
         // them, Redis 7.0.15 silently skipped every transaction, and every script with more than one write.
@@ -75,6 +70,6 @@ public sealed class RedisRegionUsers
     ];
 
     /// <summary>Returns the <c>user</c> lines for <c>sentinel.conf</c> that <see cref="Common"/> does not contain.</summary>
-    internal IEnumerable<string> OnSentinels() =>
+    public IEnumerable<string> OnSentinels() =>
         ["user default off", _users.Line(Control, "~* &* +@all"), _users.Line(Application, RedisUser.FollowingRules)];
 }

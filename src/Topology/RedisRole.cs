@@ -1,4 +1,4 @@
-namespace AspireRedis.Topology;
+namespace AspireRedis.Hosting;
 
 /// <summary>Specifies the initial role of a node. A failover does not change this value.</summary>
 public enum RedisRole

@@ -8,4 +8,4 @@ namespace AspireRedis.Topology;
 /// <param name="Users">
 /// The users of the active region. The standby logs in to that region as <see cref="RedisRegionUsers.Replication"/>.
 /// </param>
-public sealed record RedisStandby(RedisAddress Primary, RedisRegionUsers Users);
+internal sealed record RedisStandby(RedisAddress Primary, RedisRegionUsers Users);

@@ -14,7 +14,7 @@ namespace AspireRedis.Topology;
 /// The PEM file with the private key. The account that runs <c>redis-server</c> must be able to read this file.
 /// </param>
 /// <param name="CaFile">The PEM file with the certificate authorities that nodes and clients trust.</param>
-public sealed record RedisTls(string CertificateFile, string KeyFile, string CaFile)
+internal sealed record RedisTls(string CertificateFile, string KeyFile, string CaFile)
 {
     /// <summary>
     /// Gets the host name that clients expect in every node's certificate (<c>sslHost</c> in a connection string). Null, the default,
@@ -38,24 +38,24 @@ public sealed record RedisTls(string CertificateFile, string KeyFile, string CaF
     /// Gets the directory on the nodes with <c>redis.crt</c>, <c>redis.key</c> and <c>ca.crt</c>; null if the nodes use the same paths as
     /// this process.
     /// </summary>
-    internal string? DirectoryOnNodes { get; init; }
+    public string? DirectoryOnNodes { get; init; }
 
     /// <summary>Gets the settings as a suffix for a connection string, with a leading comma.</summary>
-    internal string Suffix
+    public string Suffix
         => ",ssl=true" + (IsTrustedAlready ? "" : $",sslCaFile={CaFile}") + (HostName is null ? "" : $",sslHost={HostName}")
             + (RequiresClientCertificate ? $",sslCertificateFile={CertificateFile},sslKeyFile={KeyFile}" : "");
 
     /// <summary>Gets the files that a client needs.</summary>
-    internal TlsFiles Client => RequiresClientCertificate ? new(CaFile, CertificateFile, KeyFile) : new(CaFile);
+    public TlsFiles Client => RequiresClientCertificate ? new(CaFile, CertificateFile, KeyFile) : new(CaFile);
 
     /// <summary>Gets the paths of the files on the nodes.</summary>
-    internal RedisTls OnNodes => DirectoryOnNodes is { } directory
+    public RedisTls OnNodes => DirectoryOnNodes is { } directory
         ? new($"{directory}/redis.crt", $"{directory}/redis.key", $"{directory}/ca.crt")
         : new(Path.GetFullPath(CertificateFile), Path.GetFullPath(KeyFile), Path.GetFullPath(CaFile));
 
     /// <param name="option">The name of the option with this value, for the exception.</param>
     /// <exception cref="ArgumentException">One of the paths or the host name cannot be part of a connection string.</exception>
-    internal void Validate(string option)
+    public void Validate(string option)
     {
         foreach (var value in new[] { CertificateFile, KeyFile, CaFile, HostName ?? "-" })
         {

@@ -1,5 +1,6 @@
 using System.Net;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Topology;

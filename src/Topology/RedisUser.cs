@@ -12,10 +12,10 @@ namespace AspireRedis.Topology;
 /// The permissions on servers, in the format of <c>ACL SETUSER</c>, such as <c>~order:* +get +set</c>. Everything else is denied. Do not
 /// include a password or <c>on</c>.
 /// </param>
-public sealed record RedisUser(string Name, string Rules)
+internal sealed record RedisUser(string Name, string Rules)
 {
     /// <summary>The permissions that a client needs on Sentinels to find the primary and to follow failovers.</summary>
-    internal const string FollowingRules =
+    public const string FollowingRules =
         "&* +ping +info +client|id +client|setname +psubscribe +punsubscribe +sentinel|get-master-addr-by-name +sentinel|master"
         + " +sentinel|myid +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum";
 
@@ -28,7 +28,7 @@ public sealed record RedisUser(string Name, string Rules)
     public string SentinelRules { get; init; } = FollowingRules;
 
     /// <summary>Returns the first problem in a list of users, as the end of a sentence; null if there is none.</summary>
-    internal static string? Complaint(IReadOnlyList<RedisUser>? users)
+    public static string? Complaint(IReadOnlyList<RedisUser>? users)
         => users is null || users.Any(u => u is null) ? "must not be null"
             : users.FirstOrDefault(u => string.IsNullOrEmpty(u.Name)
                 || !u.Name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')) is { } unnamed

@@ -1,9 +1,9 @@
 using AspireRedis.Chaos.LockHistory.Faults;
 using AspireRedis.Chaos.TransactionHistory;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Puppet.Banking;
 using AspireRedis.Puppet.Contending;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Tests.TransactionHistory;
 

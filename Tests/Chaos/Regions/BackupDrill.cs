@@ -7,7 +7,6 @@ using AspireRedis.Chaos.Load;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
 using AspireRedis.Tool;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Regions;
 

@@ -1,7 +1,7 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Regions;
 

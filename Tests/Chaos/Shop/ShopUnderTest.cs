@@ -3,6 +3,7 @@ using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Harness.Network;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Topology;
 

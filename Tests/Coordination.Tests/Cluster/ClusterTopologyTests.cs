@@ -10,8 +10,7 @@ public sealed class ClusterTopologyTests
     [Fact]
     public void The_slots_are_divided_without_a_gap_and_each_node_has_two_ports_of_its_own()
     {
-        var port = 7000;
-        var topology = RedisClusterTopology.Create(new() { Primaries = 7, ReplicasPerPrimary = 2 }, () => port++);
+        var topology = RedisClusterTopology.Create(new() { Primaries = 7, ReplicasPerPrimary = 2 });
 
         Assert.Equal((7, 21), (topology.Primaries.Count, topology.Nodes.Count));
         var next = 0;
@@ -35,9 +34,8 @@ public sealed class ClusterTopologyTests
     [Fact]
     public void The_configuration_says_what_is_not_the_default_and_further_settings_win()
     {
-        var port = 7000;
         var topology = RedisClusterTopology.Create(
-            new() { NodeTimeout = TimeSpan.FromMilliseconds(1500), Password = "secret", ServerSettings = ["maxmemory 100mb"] }, () => port++);
+            new() { NodeTimeout = TimeSpan.FromMilliseconds(1500), Password = "secret", ServerSettings = ["maxmemory 100mb"] });
 
         var lines = topology.ConfigurationText(topology.Primaries[1], "/data").Split('\n', StringSplitOptions.RemoveEmptyEntries);
 

@@ -1,6 +1,7 @@
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 using StackExchange.Redis;
 using Xunit.Abstractions;

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Conformance;

@@ -2,8 +2,8 @@ using System.Text.RegularExpressions;
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests;

@@ -1,8 +1,8 @@
 using AspireRedis.Coordination.Tests.Failover;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Processes;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination.Tests;

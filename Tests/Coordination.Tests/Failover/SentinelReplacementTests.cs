@@ -1,6 +1,7 @@
 using System.Net;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using static AspireRedis.Coordination.RecurringJobOutcome;

@@ -1,7 +1,7 @@
 using System.Globalization;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Coordination.Tests.Kills;
 

@@ -2,8 +2,8 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Puppet.StreamWorkers;
-using AspireRedis.Topology;
 using StackExchange.Redis;
 using Xunit.Sdk;
 

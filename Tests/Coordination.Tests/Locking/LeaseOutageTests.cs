@@ -1,7 +1,7 @@
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Locking;

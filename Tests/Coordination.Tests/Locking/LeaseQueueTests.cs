@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Locking;

@@ -1,9 +1,9 @@
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;

@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Puppet.Holding;
-using AspireRedis.Topology;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;

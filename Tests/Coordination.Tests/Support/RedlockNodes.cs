@@ -1,6 +1,6 @@
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 

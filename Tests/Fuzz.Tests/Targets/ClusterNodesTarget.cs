@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Fuzzing.Targets;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Regions;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Fuzzing.Targets;
 

@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Inventory;
 using AspireRedis.LocalServers;
 using AspireRedis.Orders;

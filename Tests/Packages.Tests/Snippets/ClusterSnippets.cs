@@ -1,11 +1,10 @@
 using AspireRedis.Coordination;
-using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/cluster.md, and the cluster code from src/Topology/README.md.</summary>
+/// <summary>Contains the code from docs/cluster.md.</summary>
 internal static class ClusterSnippets
 {
     public static async Task ConnectAsync()
@@ -22,17 +21,5 @@ internal static class ClusterSnippets
         PlannedSwitchoverResult result = await switchover.RunAsync("orders:{5}");   // the shard that has this key
         #endregion
         Console.WriteLine(result.To);
-    }
-
-    public static async Task FormAsync(string directory)
-    {
-        #region form
-        var cluster = RedisClusterTopology.Create(new RedisClusterOptions { Primaries = 3, ReplicasPerPrimary = 1 });
-        foreach (var node in cluster.Nodes)
-        {
-            cluster.WriteConfiguration(node, directory);   // start redis-server with each of these files
-        }
-        await cluster.FormAsync(TimeSpan.FromMinutes(1));
-        #endregion
     }
 }

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Shop.Tests.Deployment;

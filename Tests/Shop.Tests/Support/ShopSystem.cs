@@ -5,6 +5,7 @@ using System.Net.Http.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Testing;

@@ -2,7 +2,6 @@ using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
-using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Hosting.Commands;

@@ -135,7 +135,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
             : null;
     }
 
-    public async Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    public async Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
         const string AllAddresses = "* -::*";
         _engine = ContainerEngine.Find(configuration)

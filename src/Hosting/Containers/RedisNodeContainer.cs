@@ -1,6 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Containers;
 

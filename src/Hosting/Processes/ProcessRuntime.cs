@@ -72,7 +72,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
     public Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
         => Task.FromResult(Directory.Exists(_dataDirectory) && !OperatingSystem.IsWindows() ? new KeptData(["sh"], _dataDirectory) : null);
 
-    public async Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    public async Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
         await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         var layout = await deployment.LayOutAsync(

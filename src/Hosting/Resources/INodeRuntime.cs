@@ -49,7 +49,7 @@ internal interface INodeRuntime
 
     /// <summary>Assigns addresses to the nodes, and creates everything that they need before they start.</summary>
     /// <exception cref="InvalidOperationException">This machine does not meet a requirement. The message explains what to do.</exception>
-    Task<INodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken);
+    Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken);
 
     /// <summary>Returns the address at which this machine reaches a node.</summary>
     RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node);

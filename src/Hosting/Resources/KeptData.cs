@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting.Resources;
 
@@ -29,7 +28,7 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
     /// <exception cref="InvalidOperationException">The start is not safe. The message contains the command that makes it safe.</exception>
     public static async Task RequireSafeStartAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
-        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence.AppendOnly: not AppendFsync.Off }
+        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence: not (RedisPersistence.None or RedisPersistence.Rdb) }
             && await deployment.Runtime.FindKeptDataAsync(deployment, cancellationToken) is { } kept
             && await kept.RunAsync(Check, cancellationToken) is { Length: > 0 } newest)
         {

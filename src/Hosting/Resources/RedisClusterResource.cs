@@ -22,15 +22,14 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     {
     }
 
-    /// <summary>Gets the options of the nodes, without the password.</summary>
+    /// <summary>Gets the options of the nodes.</summary>
     public RedisClusterOptions Options { get; internal set; } = new();
 
     internal override ReferenceExpression ConnectionStringFor(string? user) => ListOf(Nodes, ",topology=cluster", user);
 
     internal override string TypeName => "Redis Cluster";
 
-    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames
-        => RedisNodeNames.Shards(Shards, Options.ReplicasPerPrimary);
+    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => RedisNodeNames.Of(Options);
 
     internal override bool NodesReachEachOther => true;
 
@@ -43,12 +42,12 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     /// <summary>Gets the number of shards, including those without slots.</summary>
     internal int Shards => Options.Primaries + Options.SpareShards;
 
-    internal override async Task<INodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
+    internal override async Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
         string? bind, CancellationToken cancellationToken)
         => RedisClusterTopology.Create(
             Options with
             {
-                Password = await PasswordAsync(cancellationToken), ServiceUsers = Users, Tls = Tls, Bind = bind ?? Options.Bind,
+                Password = await PasswordAsync(cancellationToken), ServiceUsers = Users, Tls = Tls, Bind = bind,
             }, place, busPort);
 
     /// <summary>Forms the cluster, because its nodes do not discover each other automatically.</summary>

@@ -8,7 +8,7 @@ namespace AspireRedis.Hosting;
 /// <summary>A group of Redis nodes that clients use together. Each node is also a separate resource.</summary>
 public abstract class RedisDeploymentResource : Resource, IResourceWithConnectionString, IResourceWithWaitSupport
 {
-    private readonly TaskCompletionSource<INodeLayout> _layout = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<NodeLayout> _layout = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private protected RedisDeploymentResource(string name, INodeRuntime runtime)
         : base(name)
@@ -45,7 +45,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     public ReferenceExpression ConnectionStringExpression => ConnectionStringFor(null);
 
     /// <summary>Gets the additional Redis users, which were added with <see cref="RedisDeploymentBuilderExtensions.WithUser"/>.</summary>
-    public IReadOnlyList<RedisUser> Users { get; internal set; } = [];
+    internal IReadOnlyList<RedisUser> Users { get; set; } = [];
 
     internal INodeRuntime Runtime { get; }
 
@@ -67,7 +67,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
 
     /// <summary>Gets the nodes, with the addresses at which they reach each other.</summary>
     /// <exception cref="InvalidOperationException">The application has not started yet, so the addresses are unknown.</exception>
-    internal INodeLayout Layout => _layout.Task is { IsCompletedSuccessfully: true } known
+    internal NodeLayout Layout => _layout.Task is { IsCompletedSuccessfully: true } known
         ? known.Result
         : throw new InvalidOperationException($"The addresses of {Name} are unknown until the application starts.");
 
@@ -78,9 +78,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Creates the nodes with their final addresses and options.</summary>
     /// <param name="place">Returns the address for a node with the given name and role.</param>
     /// <param name="busPort">Returns the cluster bus port for a node with the given name.</param>
-    /// <param name="bind">The Redis setting <c>bind</c>; null to use the value from the options.</param>
+    /// <param name="bind">The Redis setting <c>bind</c>; null for the node's address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    internal abstract Task<INodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort, string? bind,
+    internal abstract Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort, string? bind,
         CancellationToken cancellationToken);
 
     /// <summary>Completes the deployment after its nodes have started.</summary>
@@ -99,9 +99,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Returns the connection string for a user; null means the default user.</summary>
     internal abstract ReferenceExpression ConnectionStringFor(string? user);
 
-    internal Task<INodeLayout> PreparedAsync(CancellationToken cancellationToken) => _layout.Task.WaitAsync(cancellationToken);
+    internal Task<NodeLayout> PreparedAsync(CancellationToken cancellationToken) => _layout.Task.WaitAsync(cancellationToken);
 
-    internal void Prepared(INodeLayout layout)
+    internal void Prepared(NodeLayout layout)
     {
         if (TlsEnabled && GivenTls is null)
         {

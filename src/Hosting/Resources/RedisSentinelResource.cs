@@ -51,9 +51,6 @@ public sealed class RedisSentinelResource : RedisTopologyResource
 
     internal override string TypeName => "Redis Sentinel deployment";
 
-    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames
-        => RedisNodeNames.Servers(Options.Replicas).Concat(RedisNodeNames.Sentinels(Options.Sentinels));
-
     internal override bool NodesReachEachOther => true;
 
     internal override RedisTopologyOptions With(RedisPersistence persistence) => Options with { Persistence = persistence };

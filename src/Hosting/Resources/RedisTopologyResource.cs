@@ -9,11 +9,13 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
     private protected RedisTopologyResource(string name, RedisTopologyOptions options, INodeRuntime runtime)
         : base(name, runtime) => Options = options;
 
-    /// <summary>Gets the options of the nodes, without the password.</summary>
+    /// <summary>Gets the options of the nodes.</summary>
     public RedisTopologyOptions Options { get; internal set; }
 
     /// <inheritdoc cref="RedisDeploymentResource.Layout"/>
     internal RedisTopology Topology => (RedisTopology)Layout;
+
+    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => RedisNodeNames.Of(Options);
 
     internal override RedisTopologyProbe Probe => new(Topology, ReachedAt);
 
@@ -24,12 +26,9 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
     /// <summary>Returns the options with a different persistence setting.</summary>
     internal abstract RedisTopologyOptions With(RedisPersistence persistence);
 
-    internal override async Task<INodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
+    internal override async Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
         string? bind, CancellationToken cancellationToken)
-    {
-        var options = await StartOptionsAsync(cancellationToken);
-        return RedisTopology.Create(options with { Bind = bind ?? options.Bind }, place);
-    }
+        => RedisTopology.Create(await StartOptionsAsync(cancellationToken) with { Bind = bind }, place);
 
     /// <summary>Returns the options, including the values that are known only after the application has started.</summary>
     private protected virtual async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)

@@ -1,6 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
 
@@ -17,8 +16,6 @@ public sealed class RedlockNodesResource : RedisTopologyResource
     internal override ReferenceExpression ConnectionStringFor(string? user) => ListOf(Nodes, "", user);
 
     internal override string TypeName => "Redlock nodes";
-
-    internal override IEnumerable<(string Name, RedisRole Role)> NodeNames => RedisNodeNames.LockNodes(Options.LockNodes);
 
     internal override bool NodesReachEachOther => false;
 

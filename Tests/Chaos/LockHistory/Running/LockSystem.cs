@@ -1,7 +1,7 @@
 using AspireRedis.Chaos.LockHistory.Checking;
-using AspireRedis.Puppet.Contending.Locks;
 using AspireRedis.Chaos.LockHistory.Faults;
-using AspireRedis.Topology;
+using AspireRedis.Hosting;
+using AspireRedis.Puppet.Contending.Locks;
 
 namespace AspireRedis.Chaos.LockHistory.Running;
 

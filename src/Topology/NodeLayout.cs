@@ -1,0 +1,135 @@
+using System.Globalization;
+using System.Net;
+using AspireRedis.Hosting;
+
+namespace AspireRedis.Topology;
+
+/// <summary>The nodes of a deployment, with their addresses and configuration. Immutable.</summary>
+/// <remarks>
+/// All settings are in configuration files, because Redis updates these files when a failover changes a server's role. With
+/// <c>--replicaof</c> on the command line, a promoted server would become a replica of the failed primary again after a restart.
+/// </remarks>
+internal abstract class NodeLayout
+{
+    private const string User = "user ";
+
+    private readonly RedisNodeOptions _options;
+
+    /// <param name="options">The options.</param>
+    /// <param name="names">The names and initial roles of the nodes.</param>
+    /// <param name="place">Returns the address for a node with the given name and role.</param>
+    /// <exception cref="ArgumentException">An address is invalid, or two nodes have the same address.</exception>
+    protected NodeLayout(
+        RedisNodeOptions options, IEnumerable<(string Name, RedisRole Role)> names, Func<string, RedisRole, RedisAddress> place)
+    {
+        _options = options;
+        Nodes = [.. names.Select(node => (node, Address: place(node.Name, node.Role)))
+            .Select(placed => new RedisNode(placed.node.Name, placed.node.Role, placed.Address.Host, placed.Address.Port))];
+        RequireDistinct([.. Nodes.Select(n => n.Address)]);
+    }
+
+    /// <summary>Gets all nodes, in the order in which to start them for the first time.</summary>
+    public IReadOnlyList<RedisNode> Nodes { get; }
+
+    /// <summary>Gets the administrator's credentials; null if the nodes need no password.</summary>
+    public RedisLogin? Login => _options.Login;
+
+    /// <summary>Gets the TLS settings; null if the nodes use plain text.</summary>
+    public RedisTls? Tls => _options.Tls;
+
+    /// <summary>Gets the connection string for services that have no user of their own.</summary>
+    public virtual string ConnectionString => ConnectionStringFor(Login);
+
+    /// <summary>Returns the absolute path of a node's directory, which contains its configuration and data.</summary>
+    public static string DirectoryOf(RedisNode node, string root) => Path.Combine(Path.GetFullPath(root), node.Name);
+
+    public static string ConfigurationPath(RedisNode node, string root)
+        => Path.Combine(DirectoryOf(node, root), node.Role == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf");
+
+    /// <summary>Returns the arguments for <c>redis-server</c> to start a node.</summary>
+    public static IReadOnlyList<string> Arguments(RedisNode node, string root)
+        => node.Role == RedisRole.Sentinel ? [ConfigurationPath(node, root), "--sentinel"] : [ConfigurationPath(node, root)];
+
+    /// <summary>Returns the node at an address that another node reports; null if there is none.</summary>
+    public RedisNode? NodeAt(EndPoint? address) => Nodes.FirstOrDefault(n => n.Address.EndPoint.Equals(address));
+
+    /// <summary>Returns the connection string for one of the <see cref="RedisNodeOptions.ServiceUsers"/>.</summary>
+    /// <exception cref="ArgumentException">The user does not exist.</exception>
+    public string ConnectionStringAs(string user) => _options.ServiceUsers.Any(u => u.Name == user)
+        ? ConnectionStringFor(_options.CommonUsers!.LoginOf(user))
+        : throw new ArgumentException($"There is no user '{user}'. Add it with WithUser.", nameof(user));
+
+    /// <summary>Returns the connection string with the given credentials; null for none.</summary>
+    public abstract string ConnectionStringFor(RedisLogin? login);
+
+    /// <summary>Returns a connection string that lists one node, with the administrator's credentials.</summary>
+    public string ConnectionStringOf(RedisNode node) => ListOf([node], "", Login);
+
+    /// <summary>Returns the initial content of a node's configuration file.</summary>
+    /// <param name="node">A node of this deployment.</param>
+    /// <param name="dataDirectory">The path of the data directory on the node, such as <c>/data</c> in a container.</param>
+    public abstract string ConfigurationText(RedisNode node, string dataDirectory);
+
+    /// <summary>Creates the directories and configuration files of all nodes.</summary>
+    public void WriteConfiguration(string root) => Nodes.ToList().ForEach(node => WriteConfiguration(node, root));
+
+    /// <summary>
+    /// Creates a node's directory and configuration file. If the file exists, only its users are replaced, because Redis may have rewritten
+    /// the rest.
+    /// </summary>
+    /// <param name="node">The node.</param>
+    /// <param name="root">The deployment's root directory.</param>
+    /// <exception cref="InvalidOperationException">The existing file has a different port or TLS setting.</exception>
+    /// <exception cref="IOException">The directory or the file cannot be written.</exception>
+    public void WriteConfiguration(RedisNode node, string root)
+    {
+        var directory = DirectoryOf(node, root);
+        if (OperatingSystem.IsWindows())
+        {
+            Directory.CreateDirectory(directory);
+        }
+        else
+        {
+            // The file can contain a password. Redis recreates the file with default permissions, so the directory must protect it.
+            Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+        }
+
+        var path = ConfigurationPath(node, root);
+        if (File.Exists(path))
+        {
+            var port = string.Create(CultureInfo.InvariantCulture, $"{(Tls is null ? "port" : "tls-port")} {node.Port}");
+            if (!File.ReadLines(path).Contains(port))
+            {
+                throw new InvalidOperationException(
+                    $"The existing file {path} does not contain '{port}'. The port of {node.Name} or its TLS setting has changed. "
+                    + "Use the previous values, or delete the directory.");
+            }
+
+            var users = ConfigurationText(node, directory).Split('\n').Where(l => l.StartsWith(User, StringComparison.Ordinal));
+            var others = File.ReadLines(path).Where(l => !l.StartsWith(User, StringComparison.Ordinal));
+            Replace(path, string.Join('\n', [.. others, .. users, ""]));
+            return;
+        }
+
+        Replace(path, ConfigurationText(node, directory));
+    }
+
+    protected static void RequireDistinct(List<RedisAddress> addresses)
+    {
+        if (addresses.Exists(a => !IPAddress.TryParse(a.Host, out _) || a.Port is < 1 or > 65535 || addresses.Count(b => b == a) > 1))
+        {
+            throw new ArgumentException($"Each node needs an IP address and its own ports from 1 to 65535: {string.Join(", ", addresses)}.");
+        }
+    }
+
+    protected string ListOf(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
+        => $"{string.Join(',', nodes.Select(n => n.Address))}{settings}{login?.Suffix}{Tls?.Suffix}";
+
+    /// <summary>Replaces a file atomically, so that a crash never leaves an incomplete file.</summary>
+    private static void Replace(string path, string text)
+    {
+        var temporary = path + ".new";
+        File.WriteAllText(temporary, text);
+        File.Move(temporary, path, overwrite: true);
+    }
+}
