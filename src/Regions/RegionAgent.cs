@@ -23,7 +23,7 @@ namespace AspireRedis.Regions;
 /// that the standby still has, the standby's agent replays them in the active region.
 /// </para>
 /// </remarks>
-public sealed class RegionAgent : IHostedService, IAsyncDisposable
+internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 {
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;

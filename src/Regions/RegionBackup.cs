@@ -19,7 +19,7 @@ namespace AspireRedis.Regions;
 /// <param name="TakenAt">The time of the backup, according to the machine that took it.</param>
 /// <param name="Size">The size of the snapshot in bytes.</param>
 /// <param name="Sha256">The SHA-256 checksum of the snapshot, in hexadecimal.</param>
-public sealed record RegionBackup(
+internal sealed record RegionBackup(
     string Region, string? ActiveRegion, long Epoch, string Server, string RedisVersion, string ReplicationId, long Offset,
     DateTimeOffset TakenAt, long Size, string Sha256)
 {

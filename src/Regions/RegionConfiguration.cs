@@ -69,7 +69,7 @@ public static class RegionConfiguration
     }
 
     /// <summary>
-    /// Runs a <see cref="RegionAgent"/> in this host for the region in <c>Regions:Name</c>. The section <see cref="Section"/> must also
+    /// Runs an agent in this host for the region in <c>Regions:Name</c>. The section <see cref="Section"/> must also
     /// define both regions and the witnesses. Adds the health check <c>region-agent</c>, and adds the library's traces and metrics to
     /// OpenTelemetry.
     /// </summary>

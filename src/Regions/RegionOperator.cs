@@ -1,14 +1,14 @@
 using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
 
 /// <summary>
-/// Performs operations on regions: status, planned switch, promotion, failback, backup and restore. Only one operation that changes a
+/// Performs operations on regions: status, planned switch, promotion and failback. Only one operation that changes a
 /// region can run at a time, across all processes.
 /// </summary>
 /// <remarks>
@@ -231,12 +231,9 @@ public sealed partial class RegionOperator : IAsyncDisposable
     /// <exception cref="ArgumentException">The region does not exist.</exception>
     /// <exception cref="RegionException">The folder is not empty, no server in the region is in sync, or the copy failed.</exception>
     /// <exception cref="OperationCanceledException">The operation was cancelled.</exception>
-    public Task<RegionBackup> BackupAsync(string region, string directory, IProgress<RegionProgress>? progress = null,
+    internal Task<RegionBackup> BackupAsync(string region, string directory, IProgress<RegionProgress>? progress = null,
         CancellationToken cancellationToken = default)
-    {
-        ArgumentException.ThrowIfNullOrWhiteSpace(directory);
-        return new RegionSnapshot(Servers(region), _clock, _logger).TakeAsync(directory, progress, cancellationToken);
-    }
+        => new RegionSnapshot(Servers(region), _clock, _logger).TakeAsync(directory, progress, cancellationToken);
 
     /// <summary>
     /// Restores a backup into the active region, which replicates the data to the standby. Both regions must be empty, except for keys that
@@ -252,10 +249,9 @@ public sealed partial class RegionOperator : IAsyncDisposable
     /// witnesses are available. If <see cref="RegionException.IsChanged"/> is true, the regions may have only a part of the backup.
     /// </exception>
     /// <exception cref="OperationCanceledException">The operation was cancelled. Nothing has changed.</exception>
-    public async Task<RegionRestoreResult> RestoreAsync(IConnectionMultiplexer loaded, IProgress<RegionProgress>? progress = null,
+    internal async Task<RegionRestoreResult> RestoreAsync(NodeLink loaded, IProgress<RegionProgress>? progress = null,
         CancellationToken cancellationToken = default)
     {
-        ArgumentNullException.ThrowIfNull(loaded);
         var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         await using var turnScope = turn.ConfigureAwait(false);
         var (last, holder) = await ReadAsync(cancellationToken).ConfigureAwait(false);
@@ -446,9 +442,9 @@ public sealed record RegionFailbackResult(string Region, int Writes, bool IsExac
 /// <param name="Keys">The number of restored keys.</param>
 /// <param name="Replicas">The number of replicas that have acknowledged the keys, including the standby's main replica.</param>
 /// <param name="Duration">The duration of the restore. Services could not write during this time.</param>
-public sealed record RegionRestoreResult(string Region, long Epoch, long Keys, int Replicas, TimeSpan Duration);
+internal sealed record RegionRestoreResult(string Region, long Epoch, long Keys, int Replicas, TimeSpan Duration);
 
 /// <summary>Describes the progress of a backup in bytes, or of a restore in keys. Immutable.</summary>
 /// <param name="Done">The number of bytes or keys processed so far.</param>
 /// <param name="Total">The total number of bytes or keys.</param>
-public sealed record RegionProgress(long Done, long Total);
+internal sealed record RegionProgress(long Done, long Total);

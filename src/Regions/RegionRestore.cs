@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Logging;
-using StackExchange.Redis;
 
 namespace AspireRedis.Regions;
 
@@ -35,7 +35,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// The token to monitor for cancellation requests. Cancellation has no effect once the first key was written.
     /// </param>
     public async Task<RegionRestoreResult> RunAsync(
-        RegionPermit active, IConnectionMultiplexer loaded, IProgress<RegionProgress>? progress, CancellationToken cancellationToken)
+        RegionPermit active, NodeLink loaded, IProgress<RegionProgress>? progress, CancellationToken cancellationToken)
     {
         var primary = await region.FindPrimaryAsync(cancellationToken).ConfigureAwait(false)
             ?? throw new RegionException($"The primary of region '{region.Region.Name}' cannot be reached.");
@@ -49,7 +49,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
             // A service may have written data before the permit was deleted.
             await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            var target = await ConnectAsync(primary.Link).ConfigureAwait(false);
+            var target = primary.Link.Copy(s_mark);
             await using var targetScope = target.ConfigureAwait(false);
             isWritten = true;
             var keys = await CopyAsync(loaded, target, primary.Link, active, progress).ConfigureAwait(false);
@@ -95,24 +95,14 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// <summary>Describes the data that the server has; returns null if the server is empty.</summary>
     private static async Task<string?> DataOfAsync(NodeLink server, CancellationToken cancellationToken)
     {
-        var keyspace = (string)(await server.ExecuteAsync(cancellationToken, "INFO", "keyspace").ConfigureAwait(false))!;
-        var databases = keyspace.Split("\r\n").Where(l => l.StartsWith("db", StringComparison.Ordinal)).ToList();
-        if (databases.Find(d => !d.StartsWith("db0:", StringComparison.Ordinal)) is { } other)
+        var databases = await DatabasesAsync(server, cancellationToken).ConfigureAwait(false);
+        if (databases.Find(d => d.Number != "0" || d.Keys > MostWithoutData) is { Keys: > 0 } full)
         {
-            return $"keys in {other.Split(':')[0]}";
+            return $"{full.Keys} keys in db{full.Number}";
         }
-        if ((long)(await server.ExecuteAsync(cancellationToken, "DBSIZE").ConfigureAwait(false))! is var size and > MostWithoutData)
+        await foreach (var page in ScanAsync(server, cancellationToken).ConfigureAwait(false))
         {
-            return $"{size} keys";
-        }
-        var cursor = "0";
-        do
-        {
-            var scan = (object?[])(await server.ExecuteAsync(cancellationToken, "SCAN", cursor, "COUNT", MostWithoutData)
-                .ConfigureAwait(false))!;
-            cursor = (string)scan[0]!;
-            foreach (var key in ((object?[])scan[1]!).Cast<string>()
-                .Where(k => !IsOfRegions(k) && !LeaseKeys.IsFence(k) && !Bookkeeping().IsMatch(k)))
+            foreach (var key in page.Where(k => !LeaseKeys.IsFence(k) && !Bookkeeping().IsMatch(k)))
             {
                 var (type, left) = await server.PipelineAsync(cancellationToken, ["TYPE", key], ["PTTL", key]).ConfigureAwait(false)
                     is [string kind, long milliseconds] ? (kind, milliseconds) : ("none", 0);
@@ -129,9 +119,29 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
                 }
             }
         }
-        while (cursor != "0");
         return null;
     }
+
+    /// <summary>Returns the databases that have keys.</summary>
+    private static async Task<List<(string Number, long Keys)>> DatabasesAsync(NodeLink server, CancellationToken cancellationToken)
+        => [.. Database().Matches((string)(await server.ExecuteAsync(cancellationToken, "INFO", "keyspace").ConfigureAwait(false))!)
+            .Select(line => (line.Groups[1].Value, long.Parse(line.Groups[2].Value, CultureInfo.InvariantCulture)))];
+
+    /// <summary>Returns the application's keys in the selected database, page by page.</summary>
+    private static async IAsyncEnumerable<List<string>> ScanAsync(NodeLink server, [EnumeratorCancellation] CancellationToken token)
+    {
+        var cursor = "0";
+        do
+        {
+            var scan = (object?[])(await server.ExecuteAsync(token, "SCAN", cursor, "COUNT", Page).ConfigureAwait(false))!;
+            cursor = (string)scan[0]!;
+            yield return [.. ((object?[])scan[1]!).Cast<string>().Distinct().Where(key => !IsOfRegions(key))];
+        }
+        while (cursor != "0");
+    }
+
+    [GeneratedRegex(@"^db(\d+):keys=(\d+)", RegexOptions.Multiline)]
+    private static partial Regex Database();
 
     /// <summary>Matches the keys for the receipts of commits, recurring jobs, partition counts, and a group's handlers.</summary>
     [GeneratedRegex(@"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
@@ -144,84 +154,53 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         => primary.PipelineAsync(cancellationToken, ["MULTI"],
             ["SET", RegionPermit.HandOverKey, active, "PX", (long)s_mark.TotalMilliseconds], ["DEL", RegionPermit.Key], ["EXEC"]);
 
-    private async Task<ConnectionMultiplexer> ConnectAsync(NodeLink primary)
+    /// <returns>The number of keys that were written.</returns>
+    private static async Task<long> CopyAsync(
+        NodeLink loaded, NodeLink target, NodeLink primary, RegionPermit active, IProgress<RegionProgress>? progress)
     {
-        var options = region.Region.Connection.Clone();
-        options.EndPoints.Clear();
-        options.EndPoints.Add(region.Region.ReachedAt(primary.Node, fromOutside: false));
-        options.ServiceName = null;
-        options.Tunnel = null;
-        options.SslClientAuthenticationOptions = NodeTls.Following(region.Region.Connection, () => primary.Node);
-        options.AsyncTimeout = (int)s_mark.TotalMilliseconds;
-        options.AbortOnConnectFail = true;
-        return await ConnectionAttempt.ConnectAsync(options).ConfigureAwait(false);
-    }
-
-    private static async Task<long> CopyAsync(IConnectionMultiplexer loaded, ConnectionMultiplexer target, NodeLink primary,
-        RegionPermit active, IProgress<RegionProgress>? progress)
-    {
-        var server = loaded.GetServers().Single();
-        var functions = await server.ExecuteAsync("FUNCTION", "LIST").ConfigureAwait(false);
-        if (functions.Length > 0)
+        var none = CancellationToken.None;
+        if (await loaded.PipelineAsync(none, ["FUNCTION", "LIST"], ["FUNCTION", "DUMP"]).ConfigureAwait(false)
+            is [object?[] { Length: > 0 }, string functions])
         {
-            await target.GetDatabase().ExecuteAsync(
-                "FUNCTION", "RESTORE", await server.ExecuteAsync("FUNCTION", "DUMP").ConfigureAwait(false)).ConfigureAwait(false);
+            await target.ExecuteAsync(none, "FUNCTION", "RESTORE", functions).ConfigureAwait(false);
         }
-        var written = 0L;
-        var unacknowledged = 0L;
-        var numbers = ((string)(await server.ExecuteAsync("INFO", "keyspace").ConfigureAwait(false))!).Split("\r\n")
-            .Where(l => l.StartsWith("db", StringComparison.Ordinal))
-            .Select(l => int.Parse(l.Split(':')[0][2..], CultureInfo.InvariantCulture)).ToList();
-        var total = 0L;
-        foreach (var number in numbers)
+        var (written, unacknowledged) = (0L, 0L);
+        var databases = await DatabasesAsync(loaded, none).ConfigureAwait(false);
+        foreach (var (number, _) in databases)
         {
-            total += await server.DatabaseSizeAsync(number).ConfigureAwait(false);
-        }
-        foreach (var number in numbers)
-        {
-            var (from, to) = (loaded.GetDatabase(number), target.GetDatabase(number));
-            await foreach (var page in server.KeysAsync(number, pageSize: Page).Chunk(Page).ConfigureAwait(false))
+            await Task.WhenAll(loaded.ExecuteAsync(none, "SELECT", number), target.ExecuteAsync(none, "SELECT", number)).ConfigureAwait(false);
+            await foreach (var keys in ScanAsync(loaded, none).ConfigureAwait(false))
             {
-                // SCAN may return a key twice.
-                var keys = page.Distinct().Where(k => !IsOfRegions((string)k!)).ToArray();
-                var sizes = await Task.WhenAll(keys.Select(k => CopyAsync(from, to, k))).ConfigureAwait(false);
-                written += sizes.Count(s => s > 0);
-                unacknowledged += sizes.Sum();
-                await MarkAsync(primary, active, CancellationToken.None).ConfigureAwait(false);
-                if (unacknowledged > MostUnacknowledged)
+                // Reads the expiry times first. Otherwise, a key that expires in between would be copied without an expiry time.
+                var ends = await loaded.PipelineAsync(none, [.. keys.Select(key => new object[] { "PEXPIRETIME", key })]).ConfigureAwait(false);
+                var values = await loaded.PipelineAsync(none, [.. keys.Select(key => new object[] { "DUMP", key })]).ConfigureAwait(false);
+                List<object[]> batch = [];
+                foreach (var (key, end, value) in keys.Zip(ends, values).Where(copy => copy.Third is not null))
                 {
-                    await AcknowledgedAsync(target).ConfigureAwait(false);
-                    unacknowledged = 0;
+                    // REPLACE can only overwrite keys that idle services created, because the region was otherwise empty.
+                    batch.Add(["RESTORE", key, Math.Max(0, (long)end!), value!, "ABSTTL", "REPLACE"]);
+                    (written, unacknowledged) = (written + 1, unacknowledged + ((string)value!).Length);
+                    if (unacknowledged > MostUnacknowledged)
+                    {
+                        await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
+                        await MarkAsync(primary, active, none).ConfigureAwait(false);
+                        await AcknowledgedAsync(target).ConfigureAwait(false);
+                        (batch, unacknowledged) = ([], 0);
+                    }
                 }
-                progress?.Report(new RegionProgress(written, total));
+                await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
+                await MarkAsync(primary, active, none).ConfigureAwait(false);
+                progress?.Report(new RegionProgress(written, databases.Sum(d => d.Keys)));
             }
         }
         return written;
     }
 
-    /// <returns>The size of the value in bytes; 0 if the key has expired.</returns>
-    private static async Task<long> CopyAsync(IDatabase from, IDatabase to, RedisKey key)
-    {
-        // Reads the expiry time first. Otherwise, a key that expires between the two commands would be copied without an expiry time.
-        var end = from.ExecuteAsync("PEXPIRETIME", key);
-        var value = (byte[]?)await from.ExecuteAsync("DUMP", key).ConfigureAwait(false);
-        if (value is null)
-        {
-            return 0;
-        }
-        var milliseconds = Math.Max(0, (long)await end.ConfigureAwait(false));
-        // REPLACE can only overwrite keys that idle services created, because the region was otherwise empty.
-        await to.ExecuteAsync("RESTORE", key, milliseconds, value, "ABSTTL", "REPLACE").ConfigureAwait(false);
-        return value.Length;
-    }
-
     /// <summary>Waits up to 20 s for all replicas to acknowledge the writes. Returns the number of replicas that did.</summary>
-    private static async Task<int> AcknowledgedAsync(ConnectionMultiplexer target)
+    private static async Task<int> AcknowledgedAsync(NodeLink target)
     {
-        var server = target.GetServers().Single();
-        var followers = (await server.InfoAsync("replication")
-            .ConfigureAwait(false)).SelectMany(g => g).FirstOrDefault(p => p.Key == "connected_slaves").Value;
-        return (int)await target.GetDatabase().ExecuteAsync("WAIT", followers ?? "0", (long)s_replicas.TotalMilliseconds)
-            .ConfigureAwait(false);
+        var replicas = (await ReplicationInfo.ReadAsync(target, CancellationToken.None).ConfigureAwait(false)).Replicas.Count;
+        return (int)(long)(await target.ExecuteAsync(CancellationToken.None, "WAIT", replicas, (long)s_replicas.TotalMilliseconds)
+            .ConfigureAwait(false))!;
     }
 }

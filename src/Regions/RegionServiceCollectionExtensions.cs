@@ -38,7 +38,7 @@ public static class RegionServiceCollectionExtensions
     }
 
     /// <summary>
-    /// Runs a <see cref="RegionAgent"/> as a hosted service, and adds a <see cref="RegionOperator"/>. The agent and the operator use the
+    /// Runs an agent as a hosted service, and adds a <see cref="RegionOperator"/>. The agent and the operator use the
     /// options from <see cref="AddRedisRegion"/>.
     /// </summary>
     /// <param name="services">The service collection.</param>

@@ -1,8 +1,8 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Net.Sockets;
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Regions;
-using StackExchange.Redis;
 
 namespace AspireRedis.Tool.Region;
 
@@ -15,13 +15,14 @@ internal sealed class SnapshotServer : IAsyncDisposable
     // The path of a Unix socket can have at most 107 characters, so the socket cannot be in the backup folder.
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("redis-");
     private readonly Process _process;
-    private ConnectionMultiplexer? _connection;
+    private readonly NodeLink _link;
 
     /// <exception cref="RegionException"><c>redis-server</c> cannot be started.</exception>
     public SnapshotServer(string file)
     {
         var name = Environment.GetEnvironmentVariable("REDIS_SERVER") is { Length: > 0 } other ? other : "redis-server";
         var path = Path.GetFullPath(file);
+        _link = new NodeLink(new UnixDomainSocketEndPoint(Socket), reachedAt: null, new(), TimeSpan.FromMinutes(1));
         try
         {
             _process = Process.Start(name,
@@ -44,37 +45,24 @@ internal sealed class SnapshotServer : IAsyncDisposable
 
     /// <summary>Waits until the server has loaded the backup.</summary>
     /// <exception cref="RegionException">The server cannot load the backup.</exception>
-    public async Task<IConnectionMultiplexer> LoadAsync(CancellationToken cancellationToken)
+    public async Task<NodeLink> LoadAsync(CancellationToken cancellationToken)
     {
-        var options = new ConfigurationOptions
-        {
-            EndPoints = { new UnixDomainSocketEndPoint(Socket) }, AbortOnConnectFail = true, ConnectTimeout = 2000, ConnectRetry = 1,
-            AsyncTimeout = 60_000, AllowAdmin = true, ClientName = "region-restore",
-        };
         var began = Stopwatch.GetTimestamp();
         while (!_process.HasExited && Stopwatch.GetElapsedTime(began) < s_loadTimeout)
         {
-            try
+            // This command fails while the server is loading.
+            if (await _link.TryAsync(cancellationToken, ["DBSIZE"]) is not null)
             {
-                _connection ??= await ConnectionMultiplexer.ConnectAsync(options);
-                // This command fails while the server is loading.
-                await _connection.GetDatabase().ExecuteAsync("DBSIZE");
-                return _connection;
+                return _link;
             }
-            catch (RedisException)
-            {
-                await Task.Delay(s_pollInterval, cancellationToken);
-            }
+            await Task.Delay(s_pollInterval, cancellationToken);
         }
         throw new RegionException($"redis-server cannot load the backup: {(File.Exists(Log) ? File.ReadLines(Log).LastOrDefault() : null)}");
     }
 
     public async ValueTask DisposeAsync()
     {
-        if (_connection is not null)
-        {
-            await _connection.DisposeAsync();
-        }
+        await _link.DisposeAsync();
         _process.Kill();
         await _process.WaitForExitAsync(CancellationToken.None);
         _process.Dispose();
