@@ -396,7 +396,14 @@ public sealed partial class RegionOperator : IAsyncDisposable
 /// <param name="Witnesses">The number of witnesses.</param>
 /// <param name="Regions">The state of each region.</param>
 public sealed record RegionStatus(
-    string? ActiveRegion, long Epoch, string? LeaseHolder, int WitnessesReady, int Witnesses, IReadOnlyList<RegionReport> Regions);
+    string? ActiveRegion, long Epoch, string? LeaseHolder, int WitnessesReady, int Witnesses, IReadOnlyList<RegionReport> Regions)
+{
+    /// <summary>Gets the reason why the standby cannot take over; null if it can.</summary>
+    internal string? Missing => LeaseHolder is null ? "no region holds the lease that permits writes"
+        : WitnessesReady <= Witnesses / 2 ? $"only {WitnessesReady} of {Witnesses} witnesses are ready"
+        : Regions.FirstOrDefault(r => !r.IsActive && !r.IsInSync) is { } standby ? $"{standby.Name} is not in sync"
+        : null;
+}
 
 /// <summary>Describes the state of one region. Immutable.</summary>
 /// <param name="Name">The name of the region.</param>

@@ -1,11 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
-using System.Text.Encodings.Web;
-using System.Text.Json;
-using System.Text.Json.Serialization;
-using AspireRedis.Regions;
 using AspireRedis.Tool.Doctor;
-using AspireRedis.Tool.Doctor.Reading;
 using AspireRedis.Tool.Region;
 
 namespace AspireRedis.Tool;
@@ -13,13 +8,6 @@ namespace AspireRedis.Tool;
 /// <summary>Runs the <c>aspireredis</c> command line.</summary>
 internal static class CommandLine
 {
-    private const string Json = "--json";
-
-    private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
-    {
-        WriteIndented = true, Converters = { new JsonStringEnumConverter() }, Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
-    };
-
     /// <summary>Runs a command.</summary>
     /// <param name="arguments">The command and its arguments.</param>
     /// <param name="check">Checks the application's data after a restore; null for no check.</param>
@@ -43,7 +31,10 @@ internal static class CommandLine
               130  a signal cancelled the command before it changed anything
             """)
         {
-            new Option<bool>(Json) { Recursive = true, Description = "Print the result as JSON. Progress goes to standard error." },
+            new Option<bool>(CommandExtensions.Json)
+            {
+                Recursive = true, Description = "Print the result as JSON. Progress goes to standard error.",
+            },
             DoctorCommand.Create(),
             new RegionCommands(input ?? Console.In, check).Create(),
         };
@@ -70,60 +61,4 @@ internal static class CommandLine
         await configuration.Error.WriteLineAsync("Use --help to list the commands and their arguments.");
         return ExitCode.InvalidArguments;
     }
-
-    /// <summary>Rejects unknown options. By default, the parser treats an unknown option as the argument's value.</summary>
-    public static Argument<string?> RejectOptions(this Argument<string?> argument)
-    {
-        argument.Validators.Add(result =>
-        {
-            if (result.Tokens.FirstOrDefault(token => token.Value.StartsWith('-')) is { } option)
-            {
-                result.AddError($"Unrecognized option '{option.Value.Split('=')[0]}'.");
-            }
-        });
-        return argument;
-    }
-
-    /// <summary>Sets the action of a command, and converts its exceptions into messages and exit codes.</summary>
-    public static Command Runs(this Command command, Func<ParseResult, CancellationToken, Task<int>> runAsync)
-    {
-        command.SetAction(async (parse, cancellationToken) =>
-        {
-            try
-            {
-                return await runAsync(parse, cancellationToken);
-            }
-            catch (ArgumentException e)
-            {
-                return Fail(ExitCode.InvalidArguments, e.Message);
-            }
-            catch (RegionException e)
-            {
-                return Fail(e.IsChanged ? ExitCode.Incomplete : ExitCode.Failed, e.Message);
-            }
-            catch (UnreachableException e)
-            {
-                return Fail(ExitCode.Failed, e.Message);
-            }
-            catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
-            {
-                return Fail(ExitCode.Cancelled, "The command was cancelled and changed nothing.");
-            }
-
-            int Fail(int exitCode, string message)
-            {
-                parse.InvocationConfiguration.Error.WriteLine(message);
-                if (parse.GetValue<bool>(Json))
-                {
-                    parse.Write(new { Error = message, Changed = exitCode == ExitCode.Incomplete }, "");
-                }
-                return exitCode;
-            }
-        });
-        return command;
-    }
-
-    /// <summary>Writes a result as JSON if the user has requested it; otherwise, as text.</summary>
-    public static void Write(this ParseResult parse, object result, string text)
-        => parse.InvocationConfiguration.Output.WriteLine(parse.GetValue<bool>(Json) ? JsonSerializer.Serialize(result, s_json) : text);
 }

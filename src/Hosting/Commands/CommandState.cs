@@ -1,11 +1,26 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
+using AspireRedis.Regions;
 
 namespace AspireRedis.Hosting.Commands;
 
-/// <summary>Determines whether a dashboard command is enabled, based on the resource's properties.</summary>
+/// <summary>Determines whether a dashboard command is enabled, and whether it has failed.</summary>
 internal static class CommandState
 {
+    /// <summary>Turns the expected exceptions of a command into a failure that the dashboard shows.</summary>
+    public static async Task<ExecuteCommandResult> ResultAsync(Task<ExecuteCommandResult> command)
+    {
+        try
+        {
+            return await command;
+        }
+        catch (Exception e) when (e is InvalidOperationException or SwitchoverException or RegionException || e.IsRedisError())
+        {
+            return CommandResults.Failure(e);
+        }
+    }
+
     public static ResourceCommandState When(bool condition) => condition ? ResourceCommandState.Enabled : ResourceCommandState.Disabled;
 
     public static bool IsRunning(UpdateCommandStateContext context) => NodeStates.IsThere(context.ResourceSnapshot);

@@ -23,7 +23,7 @@ internal static class RedisClusterCommands
     {
         var cluster = builder.Resource;
         builder
-            .WithCommand("crash-primary", "Crash primary", context => RunAsync(() => CrashPrimaryAsync(cluster, context)), new CommandOptions
+            .WithCommand("crash-primary", "Crash primary", c => CommandState.ResultAsync(CrashPrimaryAsync(cluster, c)), new CommandOptions
             {
                 Description = "Kills the primary of a shard, as kill -9 does. The other primaries promote its replica.",
                 IconName = "Flash",
@@ -33,7 +33,7 @@ internal static class RedisClusterCommands
                 ValidateArguments = context => Validate(cluster, context),
                 UpdateState = context => CommandState.When(CommandState.IsRunning(context)),
             })
-            .WithCommand("switchover", "Planned switchover", context => RunAsync(() => SwitchOverAsync(cluster, context)), new CommandOptions
+            .WithCommand("switchover", "Planned switchover", c => CommandState.ResultAsync(SwitchOverAsync(cluster, c)), new CommandOptions
             {
                 Description = "Promotes a replica of a shard without losing writes. Writes to the shard pause for a moment.",
                 IconName = "ArrowSwap",
@@ -41,7 +41,7 @@ internal static class RedisClusterCommands
                 ValidateArguments = context => Validate(cluster, context),
                 UpdateState = context => CommandState.When(CommandState.IsRunning(context) && cluster.Options.ReplicasPerPrimary > 0),
             })
-            .WithCommand("move-slots", "Move slots", context => RunAsync(() => MoveSlotsAsync(cluster, context)), new CommandOptions
+            .WithCommand("move-slots", "Move slots", c => CommandState.ResultAsync(MoveSlotsAsync(cluster, c)), new CommandOptions
             {
                 Description = "Moves slots and their keys from one shard to another. Services continue to work.",
                 IconName = "ArrowRight",
@@ -49,13 +49,13 @@ internal static class RedisClusterCommands
                 ValidateArguments = context => Validate(cluster, context),
                 UpdateState = context => CommandState.When(CommandState.IsRunning(context)),
             })
-            .WithCommand("add-shard", "Add shard", context => RunAsync(() => AddShardAsync(cluster, context)), new CommandOptions
+            .WithCommand("add-shard", "Add shard", c => CommandState.ResultAsync(AddShardAsync(cluster, c)), new CommandOptions
             {
                 Description = "Moves slots and their keys from all shards to a shard without slots. Services continue to work.",
                 IconName = "Add",
                 UpdateState = context => CommandState.When(CommandState.IsRunning(context)),
             })
-            .WithCommand("remove-shard", "Remove shard", context => RunAsync(() => RemoveShardAsync(cluster, context)), new CommandOptions
+            .WithCommand("remove-shard", "Remove shard", c => CommandState.ResultAsync(RemoveShardAsync(cluster, c)), new CommandOptions
             {
                 Description = "Moves a shard's slots and keys to the other shards. Services continue to work. You can then stop the shard's nodes.",
                 IconName = "Subtract",
@@ -80,18 +80,6 @@ internal static class RedisClusterCommands
             }
         }
         return Task.CompletedTask;
-    }
-
-    private static async Task<ExecuteCommandResult> RunAsync(Func<Task<ExecuteCommandResult>> command)
-    {
-        try
-        {
-            return await command();
-        }
-        catch (Exception e) when (e is InvalidOperationException or SwitchoverException || e.IsRedisError())
-        {
-            return CommandResults.Failure(e);
-        }
     }
 
     private static async Task<ExecuteCommandResult> CrashPrimaryAsync(RedisClusterResource cluster, ExecuteCommandContext context)

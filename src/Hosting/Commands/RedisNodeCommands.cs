@@ -1,6 +1,5 @@
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -70,22 +69,15 @@ internal static class RedisNodeCommands
     }
 
     /// <summary>Runs a command on a node's current process or container. The command returns the message for the user.</summary>
-    public static async Task<ExecuteCommandResult> RunAsync(
+    public static Task<ExecuteCommandResult> RunAsync(
         IRedisNodeResource node, ExecuteCommandContext context,
         Func<IRedisNodeResource, string, ExecuteCommandContext, Task<string>> command)
     {
-        try
-        {
-            if (node.Deployment.States.InstanceOf(node) is not { } instance)
-            {
-                return CommandResults.Failure($"{node.Name} is not running. Start it first.");
-            }
-            return CommandResults.Success(await command(node, instance, context));
-        }
-        catch (Exception e) when (e is InvalidOperationException || e.IsRedisError())
-        {
-            return CommandResults.Failure(e);
-        }
+        return CommandState.ResultAsync(RunOnInstanceAsync());
+
+        async Task<ExecuteCommandResult> RunOnInstanceAsync() => node.Deployment.States.InstanceOf(node) is { } instance
+            ? CommandResults.Success(await command(node, instance, context))
+            : CommandResults.Failure($"{node.Name} is not running. Start it first.");
     }
 
     private static async Task<string> FreezeAsync(IRedisNodeResource node, string instance, ExecuteCommandContext context)
@@ -138,8 +130,7 @@ internal static class RedisNodeCommands
 
     // Publishes the change immediately. Otherwise, the dashboard would enable the dependent commands up to a second later.
     private static Task PublishAsync(IRedisNodeResource node, ExecuteCommandContext context, ResourcePropertySnapshot flag)
-        => context.Services.GetRequiredService<ResourceNotificationService>().PublishUpdateAsync(
-            node, snapshot => snapshot with { Properties = [.. snapshot.Properties.Where(p => p.Name != flag.Name), flag] });
+        => context.Services.GetRequiredService<ResourceNotificationService>().PublishUpdateAsync(node, snapshot => snapshot.With(flag));
 
     private static Task<object?> SendAsync(IRedisNodeResource node, ExecuteCommandContext context, params object[] command)
         => node.Deployment.Probe.ExecuteAsync(node.Deployment.NodeOf(node), context.CancellationToken, command);

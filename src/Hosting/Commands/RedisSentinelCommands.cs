@@ -12,7 +12,7 @@ internal static class RedisSentinelCommands
     {
         var deployment = builder.Resource;
         builder
-            .WithCommand("crash-primary", "Crash primary", context => CrashPrimaryAsync(deployment, context), new CommandOptions
+            .WithCommand("crash-primary", "Crash primary", c => CommandState.ResultAsync(CrashPrimaryAsync(deployment, c)), new CommandOptions
             {
                 Description = "Kills the primary, as kill -9 does. The Sentinels promote a replica.",
                 IconName = "Flash",
@@ -20,7 +20,7 @@ internal static class RedisSentinelCommands
                 ConfirmationMessage = "Kill the primary? Writes fail until a replica has taken over.",
                 UpdateState = context => CommandState.When(HasPrimary(context)),
             })
-            .WithCommand("switchover", "Planned switchover", context => SwitchOverAsync(deployment, context), new CommandOptions
+            .WithCommand("switchover", "Planned switchover", c => CommandState.ResultAsync(SwitchOverAsync(deployment, c)), new CommandOptions
             {
                 Description = "Promotes a replica without losing writes. Writes pause for a moment. The old primary becomes a replica.",
                 IconName = "ArrowSwap",
@@ -30,32 +30,18 @@ internal static class RedisSentinelCommands
 
     private static async Task<ExecuteCommandResult> CrashPrimaryAsync(RedisSentinelResource deployment, ExecuteCommandContext context)
     {
-        try
-        {
-            var primary = await deployment.Probe.CurrentPrimaryAsync(context.CancellationToken);
-            var node = deployment.ResourceOf(primary);
-            return await RedisNodeCommands.RunAsync(node, context, RedisNodeCommands.CrashAsync);
-        }
-        catch (InvalidOperationException e)
-        {
-            return CommandResults.Failure(e);
-        }
+        var primary = await deployment.Probe.CurrentPrimaryAsync(context.CancellationToken);
+        var node = deployment.ResourceOf(primary);
+        return await RedisNodeCommands.RunAsync(node, context, RedisNodeCommands.CrashAsync);
     }
 
     private static async Task<ExecuteCommandResult> SwitchOverAsync(RedisSentinelResource deployment, ExecuteCommandContext context)
     {
-        try
-        {
-            var options = await SwitchoverCommand.OptionsAsync(deployment, context.CancellationToken);
-            var result = await new PlannedSwitchover(options, SwitchoverCommand.LoggerOf<PlannedSwitchover>(context))
-                .RunAsync(cancellationToken: context.CancellationToken);
-            return await SwitchoverCommand.SucceededAsync(
-                deployment, result, (snapshot, primary) => Primary(snapshot) == primary, context);
-        }
-        catch (Exception e) when (e is InvalidOperationException or SwitchoverException or TimeoutException)
-        {
-            return CommandResults.Failure(e);
-        }
+        var options = await SwitchoverCommand.OptionsAsync(deployment, context.CancellationToken);
+        var result = await new PlannedSwitchover(options, SwitchoverCommand.LoggerOf<PlannedSwitchover>(context))
+            .RunAsync(cancellationToken: context.CancellationToken);
+        return await SwitchoverCommand.SucceededAsync(
+            deployment, result, (snapshot, primary) => Primary(snapshot) == primary, context);
     }
 
     private static string? Primary(CustomResourceSnapshot snapshot)

@@ -25,20 +25,20 @@ internal static class RegionCommands
     {
         var regions = builder.Resource;
         builder
-            .WithCommand("status", "Status", context => RunAsync(async () => await StatusAsync(regions, context)), new CommandOptions
+            .WithCommand("status", "Status", c => CommandState.ResultAsync(StatusAsync(regions, c)), new CommandOptions
             {
                 Description = "Shows the active region, its epoch, and the standby's lag.",
                 IconName = "Info",
                 IsHighlighted = true,
                 UpdateState = context => CommandState.When(!Shows(context, RegionProperty.Active, null)),
             })
-            .WithCommand("switch", "Planned switch", context => RunAsync(async () => await SwitchAsync(regions, context)), new CommandOptions
+            .WithCommand("switch", "Planned switch", c => CommandState.ResultAsync(SwitchAsync(regions, c)), new CommandOptions
             {
                 Description = "Makes the standby active without losing writes. Writes pause for a moment.",
                 IconName = "ArrowSwap",
                 UpdateState = context => CommandState.When(CommandState.Is(context, RegionProperty.CanSwitch)),
             })
-            .WithCommand("promote", "Promote", context => RunAsync(async () => await PromoteAsync(regions, context)), new CommandOptions
+            .WithCommand("promote", "Promote", c => CommandState.ResultAsync(PromoteAsync(regions, c)), new CommandOptions
             {
                 Description = "Makes the standby active after the active region was lost and its write permit has expired.",
                 IconName = "ArrowUp",
@@ -55,7 +55,7 @@ internal static class RegionCommands
                 UpdateState = context => CommandState.When(Shows(context, RegionProperty.Holder, "none")
                     && !Shows(context, RegionProperty.Active, "none")),
             })
-            .WithCommand("failback", "Fail back", context => RunAsync(async () => await FailBackAsync(regions, context)), new CommandOptions
+            .WithCommand("failback", "Fail back", c => CommandState.ResultAsync(FailBackAsync(regions, c)), new CommandOptions
             {
                 Description = "Turns a lost region that has returned into the standby. Writes that were never replicated are saved to a file first.",
                 IconName = "ArrowUndo",
@@ -177,24 +177,9 @@ internal static class RegionCommands
             regions.Link.Heal();
         }
         // Publishes the change immediately. Otherwise, the dashboard would enable the opposite command up to a second later.
-        await context.Services.GetRequiredService<ResourceNotificationService>().PublishUpdateAsync(regions, s => s with
-        {
-            Properties = [.. s.Properties.Where(p => p.Name != RegionProperty.LinkCut),
-                ShownProperty.Flag(RegionProperty.LinkCut, "Link cut", isCut)],
-        });
+        await context.Services.GetRequiredService<ResourceNotificationService>()
+            .PublishUpdateAsync(regions, snapshot => snapshot.With(ShownProperty.Flag(RegionProperty.LinkCut, "Link cut", isCut)));
         return CommandResults.Success(isCut ? "The link is cut." : "The link is restored.");
-    }
-
-    private static async Task<ExecuteCommandResult> RunAsync(Func<Task<ExecuteCommandResult>> command)
-    {
-        try
-        {
-            return await command();
-        }
-        catch (Exception e) when (e is RegionException or InvalidOperationException or TimeoutException)
-        {
-            return CommandResults.Failure(e);
-        }
     }
 
     /// <summary>

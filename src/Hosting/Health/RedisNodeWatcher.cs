@@ -17,7 +17,6 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
     private readonly RedisDeploymentResource _deployment = health.Deployment;
     private readonly NodeStates _states = health.Deployment.States;
     private IReadOnlyList<ReplicaInfo> _inSync = [];
-    private bool _wasUsable;
 
     /// <summary>Runs until the application stops. The nodes must already have addresses.</summary>
     public async Task RunAsync(CancellationToken stopping)
@@ -91,7 +90,9 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
                 await PublishAsync(resource, TypeOf(node, null), [Role("none")], isDegraded: true, url);
             }
         }
-        await PublishAsync(health.Describe(reports, logger));
+        var status = health.Describe(reports, logger);
+        await notifications.PublishUpdateAsync(_deployment,
+            snapshot => snapshot.With(status.Properties).WithOutage(status.Outage) with { Urls = [.. status.Urls] });
     }
 
     private static string TypeOf(RedisNode node, RedisNodeReport? report) => node.Role switch
@@ -165,25 +166,6 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
 
     private ResourcePropertySnapshot CutOffFlag(IRedisNodeResource node)
         => ShownProperty.Flag(ShownProperty.CutOff, "Cut off", _states.IsCutOff(node));
-
-    /// <summary>
-    /// Publishes the state of the whole deployment. While a deployment is healthy, Aspire runs its health check only every 30 seconds. Any
-    /// state other than Running makes Aspire run the check immediately.
-    /// </summary>
-    private async Task PublishAsync(DeploymentStatus status)
-    {
-        _wasUsable |= status.Outage is null;
-        var state = status.Outage is null ? new ResourceStateSnapshot(KnownResourceStates.Running, null)
-            : _wasUsable ? new ResourceStateSnapshot(status.Outage, KnownResourceStateStyles.Error)
-            : new ResourceStateSnapshot(KnownResourceStates.Starting, null);
-        await notifications.PublishUpdateAsync(_deployment, snapshot => snapshot with
-        {
-            ResourceType = _deployment.TypeName,
-            Properties = [.. snapshot.Properties.Where(p => status.Properties.All(n => n.Name != p.Name)), .. status.Properties],
-            Urls = [.. status.Urls],
-            State = state,
-        });
-    }
 
     private async Task PublishAsync(
         IRedisNodeResource resource, string type, ResourcePropertySnapshot[] properties, bool isDegraded, UrlSnapshot? url = null)

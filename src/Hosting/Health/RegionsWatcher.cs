@@ -15,7 +15,6 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
 
     private volatile RegionStatus? _status;
     private volatile string? _trouble = "The regions have not started yet.";
-    private bool _wasUsable;
 
     public async Task InitializeAsync(InitializeResourceEvent @event, CancellationToken cancellationToken)
     {
@@ -27,16 +26,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     }
 
     /// <summary>Returns the reason why the regions are unhealthy; null if they are healthy.</summary>
-    public Task<string?> MissingAsync(CancellationToken cancellationToken) => Task.FromResult(_status is { } status && _trouble is null
-        ? Missing(status) : _trouble);
-
-    /// <summary>Returns the reason why the standby cannot take over; null if it can.</summary>
-    internal static string? Missing(RegionStatus status)
-        => status.LeaseHolder is null ? "Neither region may accept writes."
-            : status.WitnessesReady <= status.Witnesses / 2 ? $"Only {status.WitnessesReady} of {status.Witnesses} witnesses are ready."
-            : status.Regions.FirstOrDefault(r => !r.IsActive && !r.IsInSync) is { } standby
-                ? $"{standby.Name} is not in sync with the active region."
-            : null;
+    public Task<string?> MissingAsync(CancellationToken cancellationToken) => Task.FromResult(_trouble ?? _status?.Missing);
 
     /// <summary>
     /// Returns true if a lost region is available again. The servers in such a region do not replicate from a primary. In contrast, a
@@ -114,17 +104,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     }
 
     private Task PublishAsync(ResourceNotificationService notifications, ResourcePropertySnapshot[] properties, string? outage)
-    {
-        _wasUsable |= outage is null;
-        var state = outage is null ? new ResourceStateSnapshot(KnownResourceStates.Running, null)
-            : _wasUsable ? new ResourceStateSnapshot(outage, KnownResourceStateStyles.Error)
-            : new ResourceStateSnapshot(KnownResourceStates.Starting, null);
-        return notifications.PublishUpdateAsync(regions, snapshot => snapshot with
-        {
-            Properties = [.. snapshot.Properties.Where(p => properties.All(n => n.Name != p.Name)), .. properties],
-            State = state,
-        });
-    }
+        => notifications.PublishUpdateAsync(regions, snapshot => snapshot.With(properties).WithOutage(outage));
 }
 
 /// <summary>The names of the properties that enable or disable commands.</summary>

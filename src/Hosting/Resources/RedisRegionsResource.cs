@@ -1,8 +1,9 @@
 using System.Net.Sockets;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Regions;
 using AspireRedis.Hosting.Resources;
+using AspireRedis.Regions;
 using AspireRedis.Topology;
+using Microsoft.Extensions.Configuration;
 
 namespace AspireRedis.Hosting;
 
@@ -69,12 +70,10 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
     /// </param>
     internal async Task<IEnumerable<(string Name, string Value)>> SettingsAsync(string region, bool control, string? user,
         CancellationToken cancellationToken)
-        => RegionSettings.Of(region,
-            [
-                (ActiveRegion, await Active.PreparedTopologyAsync(cancellationToken), Active.EndpointMap),
-                (StandbyRegion, await Standby.PreparedTopologyAsync(cancellationToken), Standby.EndpointMap),
-            ],
-            (await Witnesses.PreparedTopologyAsync(cancellationToken)).LockNodesConnectionString, LinkTo, control, user);
+    {
+        await Task.WhenAll(new RedisDeploymentResource[] { Active, Standby, Witnesses }.Select(d => d.PreparedAsync(cancellationToken)));
+        return Settings(region, control, user);
+    }
 
     /// <summary>Returns the options that the AppHost uses to administer the regions.</summary>
     /// <param name="from">The region from which the operation connects.</param>
@@ -83,25 +82,18 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
     /// </param>
     internal RegionOptions OptionsFor(string from, bool linked)
     {
-        var options = new RegionOptions
+        var settings = Settings(from, control: true, user: null).Select(s => KeyValuePair.Create(s.Name, (string?)s.Value));
+        var options = new RegionOptions();
+        options.Bind(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
+        foreach (var region in options.Regions.Where(_ => !linked))
         {
-            Name = from, Witnesses = Witnesses.Topology.LockNodesConnectionString,
-        };
-        foreach (var (name, deployment) in new[] { (ActiveRegion, Active), (StandbyRegion, Standby) })
-        {
-            var topology = deployment.Topology;
-            var definition = new RegionDefinition
-            {
-                Name = name, ConnectionString = topology.ControlConnectionString,
-                Servers = string.Join(',', topology.Servers.Select(s => s.Address)), EndpointMap = deployment.EndpointMap ?? "",
-                ReplicationUser = RedisRegionUsers.Replication, ReplicationPassword = topology.ReplicationPassword,
-            };
-            foreach (var node in linked ? topology.Nodes : [])
-            {
-                definition.Links[$"{node.Address}"] = $"{LinkTo(node.Address)}";
-            }
-            options.Regions.Add(definition);
+            region.Links.Clear();
         }
         return options;
     }
+
+    private IEnumerable<(string Name, string Value)> Settings(string region, bool control, string? user)
+        => RegionSettings.Of(region,
+            [(ActiveRegion, Active.Topology, Active.EndpointMap), (StandbyRegion, Standby.Topology, Standby.EndpointMap)],
+            Witnesses.Topology.LockNodesConnectionString, LinkTo, control, user);
 }

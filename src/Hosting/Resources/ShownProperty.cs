@@ -30,5 +30,23 @@ internal static class ShownProperty
     /// <summary>Returns slots in Redis format, such as <c>0-5460,5462</c>.</summary>
     public static string Text(IReadOnlyList<RedisSlotRange> slots) => string.Join(',', slots);
 
+    /// <summary>Adds properties to a snapshot, and replaces those with the same names.</summary>
+    public static CustomResourceSnapshot With(this CustomResourceSnapshot snapshot, params ResourcePropertySnapshot[] properties)
+        => snapshot with { Properties = [.. snapshot.Properties.Where(p => properties.All(n => n.Name != p.Name)), .. properties] };
+
+    /// <summary>
+    /// Sets the state of a resource that has no process of its own. While a resource is healthy, Aspire runs its health check only every
+    /// 30 seconds. Any state other than Running makes Aspire run the check immediately.
+    /// </summary>
+    /// <param name="snapshot">The current snapshot.</param>
+    /// <param name="outage">The reason why clients cannot use the resource; null if they can. Not shown until it has been usable.</param>
+    public static CustomResourceSnapshot WithOutage(this CustomResourceSnapshot snapshot, string? outage) => snapshot with
+    {
+        State = outage is null ? new(KnownResourceStates.Running, null)
+            : snapshot.State?.Text == KnownResourceStates.Running || snapshot.State?.Style == KnownResourceStateStyles.Error
+                ? new(outage, KnownResourceStateStyles.Error)
+            : new ResourceStateSnapshot(KnownResourceStates.Starting, null),
+    };
+
     public static ResourcePropertySnapshot Flag(string name, string display, bool value) => new(name, value) { DisplayName = display };
 }

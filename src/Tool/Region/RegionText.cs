@@ -7,12 +7,8 @@ internal static class RegionText
 {
     /// <summary>Returns the reason why the standby region cannot take over; null if it can.</summary>
     public static string? Missing(RegionStatus status)
-        => status.LeaseHolder is null ? "no region holds the lease that permits writes"
-            : status.WitnessesReady <= status.Witnesses / 2 ? $"only {status.WitnessesReady} of {status.Witnesses} witnesses are ready"
-            : status.Regions.FirstOrDefault(r => !r.IsActive && !r.IsInSync) is { } standby ? $"{standby.Name} is not in sync"
-            : status.Regions.FirstOrDefault(r => r.ServersReached < r.Servers) is { } part
-                ? $"only {part.ServersReached} of {part.Servers} servers in {part.Name} respond"
-            : null;
+        => status.Missing ?? (status.Regions.FirstOrDefault(r => r.ServersReached < r.Servers) is { } part
+            ? $"only {part.ServersReached} of {part.Servers} servers in {part.Name} respond" : null);
 
     public static string Of(RegionStatus status, string? missing) => string.Join('\n',
     [

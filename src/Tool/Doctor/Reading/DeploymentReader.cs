@@ -144,6 +144,3 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
     private UnreachableException Unreachable(string what)
         => new($"{what}: {string.Join("; ", _silent.Select(s => s.Reason).Concat(_refused).DefaultIfEmpty("there are no endpoints"))}");
 }
-
-/// <summary>The exception that is thrown when no node of the deployment responds.</summary>
-internal sealed class UnreachableException(string message) : Exception(message);
