@@ -168,12 +168,13 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
         var databases = await DatabasesAsync(loaded, none).ConfigureAwait(false);
         foreach (var (number, _) in databases)
         {
-            await Task.WhenAll(loaded.ExecuteAsync(none, "SELECT", number), target.ExecuteAsync(none, "SELECT", number)).ConfigureAwait(false);
+            await loaded.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
+            await target.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
             await foreach (var keys in ScanAsync(loaded, none).ConfigureAwait(false))
             {
                 // Reads the expiry times first. Otherwise, a key that expires in between would be copied without an expiry time.
-                var ends = await loaded.PipelineAsync(none, [.. keys.Select(key => new object[] { "PEXPIRETIME", key })]).ConfigureAwait(false);
-                var values = await loaded.PipelineAsync(none, [.. keys.Select(key => new object[] { "DUMP", key })]).ConfigureAwait(false);
+                var ends = await loaded.PipelineAsync(none, [.. keys.Select(k => new object[] { "PEXPIRETIME", k })]).ConfigureAwait(false);
+                var values = await loaded.PipelineAsync(none, [.. keys.Select(k => new object[] { "DUMP", k })]).ConfigureAwait(false);
                 List<object[]> batch = [];
                 foreach (var (key, end, value) in keys.Zip(ends, values).Where(copy => copy.Third is not null))
                 {

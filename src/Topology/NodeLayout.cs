@@ -118,7 +118,7 @@ internal abstract class NodeLayout
     {
         if (addresses.Exists(a => !IPAddress.TryParse(a.Host, out _) || a.Port is < 1 or > 65535 || addresses.Count(b => b == a) > 1))
         {
-            throw new ArgumentException($"Each node needs an IP address and its own ports from 1 to 65535: {string.Join(", ", addresses)}.");
+            throw new ArgumentException($"Each node needs an IP address and its own valid ports: {string.Join(", ", addresses)}.");
         }
     }
 

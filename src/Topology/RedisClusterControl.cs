@@ -212,9 +212,10 @@ internal sealed class RedisClusterControl(RedisClusterTopology topology, Func<Re
         string? MissingNode(RedisNode node, RedisNodeReport report, ClusterView view)
             => topology.Nodes.FirstOrDefault(n => !Knows(view, n)) is { } unknown ? $"{node.Name} does not know {unknown.Name}"
                 : view.Nodes.FirstOrDefault(n => n.IsFailed || n.Flags.Contains("fail?") || !n.IsConnected) is { } failing
-                    ? $"{node.Name} reports {failing.Name} as '{string.Join(',', failing.Flags)}'{(failing.IsConnected ? "" : ", disconnected")}"
+                    ? $"{node.Name} reports {failing.Name} as {(failing.IsConnected ? "failing" : "disconnected")}"
                 : view.ServedSlots != KeySlot.Count ? $"{node.Name} knows the primaries of only {view.ServedSlots} of {KeySlot.Count} slots"
-                : !Roles(view).SequenceEqual(Roles(reports[first].Cluster!)) ? $"{node.Name} and {first.Name} report different roles or slots"
+                : !Roles(view).SequenceEqual(Roles(reports[first].Cluster!))
+                    ? $"{node.Name} and {first.Name} report different roles or slots"
                 : !report.IsClusterOk ? $"{node.Name} does not report 'cluster_state:ok'"
                 : view.Nodes.Count(n => n.PrimaryId == view.ReporterId) is var replicas && report.ReplicasInSync < replicas
                     ? $"{node.Name} has {report.ReplicasInSync} of {replicas} replicas in sync"

@@ -15,6 +15,6 @@ public enum RedisPersistence
     /// </summary>
     AofEverySecond,
 
-    /// <summary>The server writes hourly snapshots and an append-only file, which it flushes to disk before it replies to a write.</summary>
+    /// <summary>The server writes hourly snapshots and an append-only file, which it flushes to disk before each reply.</summary>
     AofAlways,
 }

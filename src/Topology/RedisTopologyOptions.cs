@@ -45,16 +45,13 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
     public TimeSpan? FailoverTimeout { get; init; }
 
     /// <summary>
-    /// Gets what the lock nodes write to disk. Null, the default, means the value of <see cref="RedisNodeOptions.Persistence"/>. If a lock node loses a
-    /// lock in a crash, two processes can hold the lock. To prevent this, use <see cref="RedisPersistence.AofAlways"/>, or restart a node
-    /// only after the longest TTL of your locks.
+    /// Gets what the lock nodes write to disk. Null, the default, means the value of <see cref="RedisNodeOptions.Persistence"/>.
+    /// If a lock node loses a lock in a crash, two processes can hold the lock. To prevent this, use
+    /// <see cref="RedisPersistence.AofAlways"/>, or restart a node only after the longest TTL of your locks.
     /// </summary>
     public RedisPersistence? LockNodePersistence { get; init; }
 
-    /// <summary>
-    /// Gets the users of a region, which replace <see cref="RedisNodeOptions.Password"/>. Set this only if the deployment has a standby in another region,
-    /// or is the standby. Default null.
-    /// </summary>
+    /// <summary>Gets the users of a region, which replace the password; null if the deployment is not one of two regions.</summary>
     internal RedisRegionUsers? Users { get; init; }
 
     /// <summary>

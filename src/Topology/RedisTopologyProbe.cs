@@ -20,7 +20,7 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
             ?? throw new InvalidOperationException("No node that responds knows the primary.");
 
     /// <summary>
-    /// Returns the primary according to the Sentinel with the newest configuration, or else according to the servers; null if there is none.
+    /// Returns the primary according to the newest Sentinel report, or else according to the servers; null if there is none.
     /// </summary>
     public RedisNode? PrimaryOf(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
         => reports.Values.Select(r => r?.Sentinel).MaxBy(s => s?.Epoch) is { } newest ? topology.NodeAt(newest.Primary)
@@ -39,7 +39,8 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
             // One Sentinel with a primary ends the standby, because a promotion configures the Sentinels one after another.
             : topology.Options.Users is not null && topology.Sentinels.All(s => reports[s].IsIdle) ? MissingStandby(reports)
             : PrimaryOf(reports!) is not { } primary ? "No node knows the primary"
-            : MissingServers(primary, reports!) ?? FirstOf(topology.Sentinels.Select(s => MissingSentinel(s, reports[s].Sentinel, primary)));
+            : MissingServers(primary, reports!)
+                ?? FirstOf(topology.Sentinels.Select(s => MissingSentinel(s, reports[s].Sentinel, primary)));
 
     protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token)
     {
@@ -85,10 +86,12 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
         var listed = view.Listed.Where(n => IsOwn(n.Node)).ToList();
         // Any other flag means that the node is down or disconnected, or that a failover is in progress. Valkey keeps the flag master_down
         // long after the primary is available again.
-        var (replicas, others) = (listed.Count(n => n.Flags == "slave"), listed.Count(n => n.Flags is "sentinel" or "sentinel,master_down"));
-        return topology.NodeAt(view.Primary) != primary || view.Flags != "master" ? $"{sentinel.Name} reports {view.Primary} as '{view.Flags}'"
+        var others = listed.Count(n => n.Flags is "sentinel" or "sentinel,master_down");
+        var replicas = listed.Count(n => n.Flags == "slave");
+        return topology.NodeAt(view.Primary) != primary || view.Flags != "master"
+            ? $"{sentinel.Name} reports {view.Primary} as '{view.Flags}'"
             : replicas != topology.Replicas.Count || others != topology.Sentinels.Count - 1 || listed.Count != replicas + others
-                ? $"{sentinel.Name} reports these replicas and Sentinels: {string.Join(", ", listed.Select(n => $"{n.Node} as '{n.Flags}'"))}"
+                ? $"{sentinel.Name} reports these nodes: {string.Join(", ", listed.Select(n => $"{n.Node} as '{n.Flags}'"))}"
             : view.Obstacle is { } obstacle ? $"{sentinel.Name} cannot start a failover: {obstacle}"
             : null;
     }

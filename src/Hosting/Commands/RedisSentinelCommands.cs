@@ -12,7 +12,7 @@ internal static class RedisSentinelCommands
     {
         var deployment = builder.Resource;
         builder
-            .WithCommand("crash-primary", "Crash primary", c => CommandState.ResultAsync(CrashPrimaryAsync(deployment, c)), new CommandOptions
+            .WithCommand("crash-primary", "Crash primary", c => CommandState.ResultAsync(CrashPrimaryAsync(deployment, c)), new()
             {
                 Description = "Kills the primary, as kill -9 does. The Sentinels promote a replica.",
                 IconName = "Flash",
@@ -20,7 +20,7 @@ internal static class RedisSentinelCommands
                 ConfirmationMessage = "Kill the primary? Writes fail until a replica has taken over.",
                 UpdateState = context => CommandState.When(HasPrimary(context)),
             })
-            .WithCommand("switchover", "Planned switchover", c => CommandState.ResultAsync(SwitchOverAsync(deployment, c)), new CommandOptions
+            .WithCommand("switchover", "Planned switchover", c => CommandState.ResultAsync(SwitchOverAsync(deployment, c)), new()
             {
                 Description = "Promotes a replica without losing writes. Writes pause for a moment. The old primary becomes a replica.",
                 IconName = "ArrowSwap",

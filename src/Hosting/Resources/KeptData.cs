@@ -28,7 +28,8 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
     /// <exception cref="InvalidOperationException">The start is not safe. The message contains the command that makes it safe.</exception>
     public static async Task RequireSafeStartAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
-        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence: not (RedisPersistence.None or RedisPersistence.Rdb) }
+        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence: var persistence }
+            && persistence is RedisPersistence.AofEverySecond or RedisPersistence.AofAlways
             && await deployment.Runtime.FindKeptDataAsync(deployment, cancellationToken) is { } kept
             && await kept.RunAsync(Check, cancellationToken) is { Length: > 0 } newest)
         {

@@ -59,8 +59,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
             var hurried = _cluster.RefreshRequested;
             try
             {
-                var text = (string)(await _link.ExecuteAsync(stopping, "CLUSTER", "NODES").ConfigureAwait(false))!;
-                var view = ClusterView.Parse(text, Node);
+                var view = await ClusterView.ReadAsync(_link, stopping).ConfigureAwait(false);
                 Volatile.Write(ref _answeredAt, Stopwatch.GetTimestamp());
                 (_isAnswering, _told) = (true, null);
                 _cluster.Apply(this, view);

@@ -14,6 +14,9 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
     /// <summary>Gets the number of slots whose primary has not failed.</summary>
     public int ServedSlots => Nodes.Where(n => n is { IsPrimary: true, IsFailed: false }).Sum(n => n.Slots.Sum(r => r.Last - r.First + 1));
 
+    public static async Task<ClusterView> ReadAsync(NodeLink node, CancellationToken cancellationToken)
+        => Parse((string)(await node.ExecuteAsync(cancellationToken, "CLUSTER", "NODES").ConfigureAwait(false))!, node.Node);
+
     /// <summary>Parses a reply to <c>CLUSTER NODES</c>.</summary>
     /// <param name="text">The reply.</param>
     /// <param name="speaker">The address of the node that replied. The reply lacks this address if the node does not know it.</param>

@@ -143,7 +143,8 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         var isInHandshake = false;
         try
         {
-            var address = _address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false) ?? node;
+            var address = _address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false)
+                ?? node;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
             await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
             var stream = await (tunnel?.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token) ?? default)

@@ -70,7 +70,8 @@ internal sealed class SentinelMonitor : IAsyncDisposable
                 await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
                 while (true)
                 {
-                    if (await stream.ReadAsync(stopping).ConfigureAwait(false) is object?[] and ["pmessage", _, string channel, string text])
+                    var reply = await stream.ReadAsync(stopping).ConfigureAwait(false);
+                    if (reply is object?[] and ["pmessage", _, string channel, string text])
                     {
                         onMessage(this, channel, text);
                     }

@@ -60,13 +60,13 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
     public static SentinelView Of(IReadOnlyList<object?> replies)
     {
-        if (replies is not [string id, var state, object?[] replicaReplies, object?[] otherReplies, object?[] and [string host, string port]]
+        if (replies is not [string id, var state, object?[] ofReplicas, object?[] ofOthers, object?[] and [string host, string port]]
             || NodeAddress.Parse(host, port) is not { } primary)
         {
             throw new IOException("The Sentinel's replies have an unknown format.");
         }
         var master = NodeFields.OfReply(state);
-        var (replicas, others) = (Array.ConvertAll(replicaReplies, NodeFields.OfReply), Array.ConvertAll(otherReplies, NodeFields.OfReply));
+        var (replicas, others) = (Array.ConvertAll(ofReplicas, NodeFields.OfReply), Array.ConvertAll(ofOthers, NodeFields.OfReply));
         return new SentinelView(id, primary, master.Number("config-epoch"), master["flags"], (int)master.Number("quorum"), Up(replicas),
             [.. others.Where(s => s.Address is not null).Select(s => (s["runid"], s.Address!))], Stopwatch.GetTimestamp())
         {

@@ -67,7 +67,7 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             }
             if (server.Info.Find("cluster_enabled") == "1")
             {
-                var view = ClusterView.Parse((string)(await node.Link.ExecuteAsync(cancellationToken, "CLUSTER", "NODES"))!, node.Link.Node);
+                var view = await ClusterView.ReadAsync(node.Link, cancellationToken);
                 cluster ??= view;
                 return view.Nodes.Where(n => !n.IsUnknown).Select(n => n.Address!);
             }
@@ -104,7 +104,8 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
             {
                 var reached = choice.Map?.Of(address) ?? address;
                 await using var link = new NodeLink(address, reached, choice.Options, s_bound);
-                var isLocal = reached is DnsEndPoint { Host: "localhost" } || (reached is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
+                var isLocal = reached is DnsEndPoint { Host: "localhost" }
+                    || (reached is IPEndPoint ip && IPAddress.IsLoopback(ip.Address));
                 var node = new Visit(link, isLocal, await IsOpenAsync(address, reached, cancellationToken), _refused);
                 await node.TryAsync(cancellationToken, "CLIENT", "SETNAME", Visit.ClientName);
                 foreach (var other in (await askAsync(node)).Where(known.Add))

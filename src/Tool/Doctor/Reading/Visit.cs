@@ -28,7 +28,8 @@ internal sealed record Visit(NodeLink Link, bool IsLocal, bool IsOpen, ICollecti
         {
             LacksPermission = e.Kind == RedisErrorKind.NoPermission;
             // The error code is enough, because the full message is long.
-            Refused.Add($"{Link.Name} rejects {string.Join(' ', command.Take(command[0] is "SCAN" ? 1 : 2))}: {e.Message.Split(' ', 2)[0]}");
+            var name = string.Join(' ', command.Take(command[0] is "SCAN" ? 1 : 2));
+            Refused.Add($"{Link.Name} rejects {name}: {e.Message.Split(' ', 2)[0]}");
             return null;
         }
     }
