@@ -3,7 +3,6 @@ using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
-using AspireRedis.Topology;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;

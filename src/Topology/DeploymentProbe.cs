@@ -1,7 +1,5 @@
-using System.Net;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
-using StackExchange.Redis;
 
 namespace AspireRedis.Topology;
 

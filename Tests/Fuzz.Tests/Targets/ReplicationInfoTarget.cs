@@ -1,6 +1,5 @@
 using System.Text;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Regions;
 
 namespace AspireRedis.Fuzzing.Targets;
 

@@ -147,8 +147,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
                 ?? node;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
             await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
-            var stream = await (tunnel?.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token) ?? default)
-                .ConfigureAwait(false) ?? new NetworkStream(socket, ownsSocket: true);
+            var tunneled = tunnel is null ? null
+                : await tunnel.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token).ConfigureAwait(false);
+            var stream = tunneled ?? new NetworkStream(socket, ownsSocket: true);
             isInHandshake = options.Ssl;
             return options.Ssl ? await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false) : stream;
         }
