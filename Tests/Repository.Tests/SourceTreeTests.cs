@@ -54,6 +54,11 @@ public sealed partial class SourceTreeTests
         => AssertNone(Find([".cs"], line => line.Contains("ThreadPool.Set", StringComparison.Ordinal))
             .Where(place => PackageOfApplications().IsMatch(place)));
 
+    [Fact]
+    public void Failover_durability_and_switchover_take_their_time_from_a_TimeProvider()
+        => AssertNone(Find([".cs"], line => Regex.IsMatch(line, @"Stopwatch\.|TickCount|\.UtcNow"))
+            .Where(place => Regex.IsMatch(place, "^src/Coordination/(Connection|Durability|Switchover)/")));
+
     private static IEnumerable<string> Find(string[] extensions, Func<string, bool> isWrong)
     {
         var files = SourceTree.Files(extensions).ToList();

@@ -48,7 +48,7 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
         {
             try
             {
-                return new() { Sentinel = await SentinelView.ReadAsync(link, topology.Options.ServiceName, token) };
+                return new() { Sentinel = await SentinelView.ReadAsync(link, topology.Options.ServiceName, TimeProvider.System, token) };
             }
             catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
             {

@@ -7,7 +7,7 @@ public sealed class SlotClaimsTests
 {
     private static readonly IPEndPoint s_speaker = new(IPAddress.Loopback, 7000);
 
-    private readonly SlotClaims _claims = new();
+    private readonly SlotClaims _claims = new(TimeProvider.System);
 
     [Fact]
     public void The_higher_configuration_epoch_is_right_whoever_speaks_last()

@@ -1,9 +1,9 @@
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 
@@ -13,11 +13,13 @@ public sealed class FailoverObserverTests
     private static readonly EndPoint s_one = IPEndPoint.Parse("192.0.2.11:6379");
     private static readonly EndPoint s_other = IPEndPoint.Parse("192.0.2.12:6379");
 
+    private readonly FakeTimeProvider _clock = new();
+
     [Fact]
     public async Task The_last_words_on_a_failover_are_no_part_of_the_next_one()
     {
         using var telemetry = new Telemetry();
-        var observer = new FailoverObserver(NullLogger.Instance);
+        var observer = new FailoverObserver(NullLogger.Instance, _clock);
         await FailOverAsync(s_one, s_other);
 
         observer.OnSentinelMessage(s_sentinel, "+failover-end");
@@ -28,23 +30,22 @@ public sealed class FailoverObserverTests
         {
             observer.OnSentinelMessage(s_sentinel, "+try-failover");
             observer.OnPrimaryChanged(from, to, planned: true);
-            observer.OnCommandSucceeded(Stopwatch.GetTimestamp());
+            observer.OnCommandSucceeded(_clock.GetTimestamp());
             observer.OnSentinelMessage(s_sentinel, "+switch-master");
-            Activity? span = null;
-            await Eventually.TrueAsync(
-                () => (span = telemetry.Spans.SingleOrDefault(s => s.OperationName == "redis failover"
-                && Equals(s.GetTagItem("redis.failover.to"), to.ToString()))) is not null,
-                "the failover is recorded as a span", TimeSpan.FromSeconds(30));
-            Assert.Equal(["try-failover", "followed", "first-success", "switch-master"], span!.Events.Select(e => e.Name));
+            await EndAsync(observer);
+            var span = telemetry.Spans.Single(
+                s => s.OperationName == "redis failover" && Equals(s.GetTagItem("redis.failover.to"), to.ToString()));
+            Assert.Equal(["try-failover", "followed", "first-success", "switch-master"], span.Events.Select(e => e.Name));
         }
     }
 
     [Fact]
     public async Task The_last_failover_is_reported_at_once_and_what_it_cost_when_it_is_over()
     {
-        var observer = new FailoverObserver(NullLogger.Instance);
+        var observer = new FailoverObserver(NullLogger.Instance, _clock);
         Assert.Null(observer.Last);
-        var held = Stopwatch.GetTimestamp() - (2 * Stopwatch.Frequency);
+        var held = _clock.GetTimestamp();
+        _clock.Advance(TimeSpan.FromSeconds(2));
         observer.OnCommandFailed(held);
         observer.OnSentinelMessage(s_sentinel, "+try-failover");
         observer.OnPrimaryChanged(s_one, s_other, planned: false);
@@ -52,12 +53,18 @@ public sealed class FailoverObserverTests
         var begun = observer.Last!;
         Assert.Equal(("192.0.2.11:6379", "192.0.2.12:6379", false, false, null),
             (begun.From, begun.To, begun.IsPlanned, begun.IsOver, begun.Blackout));
-        Assert.InRange(begun.At, DateTimeOffset.UtcNow - TimeSpan.FromSeconds(30), DateTimeOffset.UtcNow);
+        Assert.Equal(_clock.GetUtcNow(), begun.At);
 
         observer.OnCommandSucceeded(held);
         observer.OnSentinelMessage(s_sentinel, "+switch-master");
-        await Eventually.TrueAsync(() => observer.Last!.IsOver, "the failover has ended", TimeSpan.FromSeconds(30));
-        Assert.InRange(observer.Last!.Blackout!.Value, TimeSpan.FromSeconds(2), TimeSpan.FromSeconds(20));
+        await EndAsync(observer);
+        Assert.Equal(TimeSpan.FromSeconds(2), observer.Last!.Blackout);
         Assert.Equal(begun.At, observer.Last.At);
     }
+
+    private Task EndAsync(FailoverObserver observer) => Eventually.TrueAsync(() =>
+    {
+        _clock.Advance(TimeSpan.FromSeconds(1));
+        return observer.Last!.IsOver;
+    }, "the failover has ended");
 }

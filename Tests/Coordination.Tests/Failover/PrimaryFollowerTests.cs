@@ -170,7 +170,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis) : IClassFixture<
     [Fact]
     public async Task A_follower_is_for_one_service()
     {
-        await using var follower = new PrimaryFollower(Microsoft.Extensions.Logging.Abstractions.NullLogger<PrimaryFollower>.Instance);
+        await using var follower = new PrimaryFollower(Microsoft.Extensions.Logging.Abstractions.NullLogger<PrimaryFollower>.Instance, TimeProvider.System);
         follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
         follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
         var plain = ConfigurationOptions.Parse("a:1");

@@ -1,6 +1,6 @@
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Connection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Coordination.Tests.Failover;
 
@@ -10,7 +10,10 @@ public sealed class PromotableReplicasTests
     private static readonly IPEndPoint s_primary = new(IPAddress.Loopback, 1);
     private static readonly Dictionary<string, long> s_none = [];
 
-    private readonly PromotableReplicas _replicas = new();
+    private readonly FakeTimeProvider _clock = new();
+    private readonly PromotableReplicas _replicas;
+
+    public PromotableReplicasTests() => _replicas = new(_clock);
 
     [Fact]
     public void What_two_Sentinels_know_of_different_replicas_adds_up()
@@ -121,9 +124,19 @@ public sealed class PromotableReplicasTests
     [Fact]
     public void What_was_counted_by_fresh_answers_is_current_for_as_long_as_they_are_fresh()
     {
-        var now = Stopwatch.GetTimestamp();
-        Heard(1, [InSync("a")]);
-        Assert.InRange(_replicas.Of(s_primary, s_none, majority: 1).ValidUntil - now, 1, 6 * Stopwatch.Frequency);
+        Heard(1, [InSync("a"), InSync("b")]);
+        Heard(2, [InSync("a")]);
+        var count = _replicas.Of(s_primary, s_none, majority: 1);
+        _clock.Advance(TimeSpan.FromSeconds(4.9));
+        Assert.True(_replicas.IsCurrent(count, majority: 1));
+        Heard(2, [InSync("a")]);
+        count = _replicas.Of(s_primary, s_none, majority: 1);
+        Assert.Equal(2, count.Count);
+
+        _clock.Advance(TimeSpan.FromSeconds(0.1));
+
+        Assert.False(_replicas.IsCurrent(count, majority: 1));
+        Assert.Equal(1, _replicas.Of(s_primary, s_none, majority: 1).Count);
         // Too few Sentinels have reported recently, so all replicas count. Only a new report can change this, so the count does not expire.
         Assert.Equal(long.MaxValue, _replicas.Of(s_primary, s_none, majority: 2).ValidUntil);
     }
@@ -133,5 +146,5 @@ public sealed class PromotableReplicasTests
     private static SentinelReplicaView InSync(string name) => new(name, IsInSync: true, IsOutOfSync: false, AskedAt: 1000);
 
     private void Heard(int sentinel, SentinelReplicaView[] replicas, string flags = "master")
-        => _replicas.Apply(new SentinelView($"sentinel-{sentinel}", s_primary, 1, flags, 2, replicas, [], Stopwatch.GetTimestamp()));
+        => _replicas.Apply(new SentinelView($"sentinel-{sentinel}", s_primary, 1, flags, 2, replicas, [], _clock.GetTimestamp()));
 }

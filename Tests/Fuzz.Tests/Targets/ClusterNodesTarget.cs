@@ -15,8 +15,8 @@ internal sealed class ClusterNodesTarget : IFuzzTarget
         try
         {
             var view = ClusterView.Parse(text, new IPEndPoint(IPAddress.Loopback, 7001));
-            new SlotClaims().Apply(view);
-            new ClusterReplicas().Apply(view);
+            new SlotClaims(TimeProvider.System).Apply(view);
+            new ClusterReplicas(TimeProvider.System).Apply(view);
         }
         catch (FormatException)
         {

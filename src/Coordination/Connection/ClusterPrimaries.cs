@@ -15,7 +15,7 @@ internal sealed class ClusterPrimaries
     public ClusterPrimaries(ClusterFollower cluster, ConfigurationOptions options)
     {
         Cluster = cluster;
-        _nowhere = new RedisPrimary(() => throw Nowhere(), () => options, owner: PrimaryOf, index: -1);
+        _nowhere = new RedisPrimary(() => throw Nowhere(), () => options, owner: PrimaryOf, index: -1) { Clock = cluster.Clock };
     }
 
     public ClusterFollower Cluster { get; }
@@ -65,7 +65,10 @@ internal sealed class ClusterPrimaries
             var primaries = _primaries.ToArray();
             Array.Resize(ref primaries, Math.Max(primaries.Length, shard.Index + 1));
             var primary = primaries[shard.Index] =
-                new RedisPrimary(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index);
+                new RedisPrimary(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index)
+                {
+                    Clock = Cluster.Clock,
+                };
             Volatile.Write(ref _primaries, primaries);
             return primary;
         }

@@ -62,20 +62,21 @@ public sealed class RedisDeployment : IAsyncDisposable
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
     }
 
-    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
+    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard, TimeProvider clock)
     {
+        Clock = clock;
         var forCluster = options.Clone();
         _options = () => options;
-        _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>());
+        _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>(), clock);
         _follower.Attach(options);
         // A region has its own Sentinels, and its servers are replicas while it is a standby.
         var address = options.Tunnel is PrimaryTunnel || guard is not null ? null : new AddressFollower(
-            options.Tunnel, TimeSpan.FromMilliseconds(options.AsyncTimeout / 2), loggers.CreateLogger<AddressFollower>());
+            options.Tunnel, TimeSpan.FromMilliseconds(options.AsyncTimeout / 2), loggers.CreateLogger<AddressFollower>(), clock);
         options.Tunnel = address ?? options.Tunnel;
         var connecting = Connecting = ConnectionAttempt.ConnectAsync(options);
-        _single = [_primary = new RedisPrimary(Shared, _options, guard?.Guard, PrimaryOf) { Address = address }];
+        _single = [_primary = new RedisPrimary(Shared, _options, guard?.Guard, PrimaryOf) { Address = address, Clock = clock }];
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
-        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout))
+        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout, Clock))
             : Background.Run(() => DetectTopologyAsync(forCluster, loggers));
         _watching = address is null ? _watching : Background.Run(async () =>
         {
@@ -88,9 +89,10 @@ public sealed class RedisDeployment : IAsyncDisposable
                 _refusal?.Message ?? "This process has not been able to connect to Redis yet.", connecting.Exception?.InnerException);
     }
 
-    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover, TimeProvider clock)
     {
         _options = () => options;
+        Clock = clock;
         _cluster = FollowCluster(options, loggers, forcesFailover);
     }
 
@@ -111,6 +113,10 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// </remarks>
     /// <inheritdoc cref="Connection" path="/exception"/>
     public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
+
+    /// <summary>Gets the clock for retries, failovers and durable writes. Timeouts of sockets and replies use the real time.</summary>
+    /// <remarks>This is not the clock of the host. An application's test that stops that clock must still be able to reach Redis.</remarks>
+    internal TimeProvider Clock { get; } = TimeProvider.System;
 
     /// <summary>Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.</summary>
     internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
@@ -189,8 +195,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
-    internal static RedisDeployment Open(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard)
-        => new(OwnOptions(options), loggers, guard);
+    internal static RedisDeployment Open(
+        ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard, TimeProvider? clock = null)
+        => new(OwnOptions(options), loggers, guard, clock ?? TimeProvider.System);
 
     /// <summary>
     /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use <c>AddRedisCoordination</c>
@@ -218,13 +225,13 @@ public sealed class RedisDeployment : IAsyncDisposable
         ConfigurationOptions options, ILoggerFactory? loggers = null, bool forcesFailover = false)
     {
         var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
-        await Task.WhenAny(deployment.Connected, Task.Delay(RedisPrimary.RetryTimeout)).ConfigureAwait(false);
+        await Task.WhenAny(deployment.Connected, Task.Delay(RedisPrimary.RetryTimeout, deployment.Clock)).ConfigureAwait(false);
         return deployment;
     }
 
     /// <summary>Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.</summary>
     internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
-        => new(OwnOptions(options), loggers, forcesFailover);
+        => new(OwnOptions(options), loggers, forcesFailover, TimeProvider.System);
 
     private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
     {
@@ -361,12 +368,12 @@ public sealed class RedisDeployment : IAsyncDisposable
     private static bool LeadsToCluster(IConnectionMultiplexer connection)
         => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
 
-    private static ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    private ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
         => !string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0)
             ? throw new ArgumentException(
                 "The connection string of a cluster must list some of its nodes. It cannot have a serviceName, a proxy, or a database other than 0.",
                 nameof(options))
-            : new(new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover), options);
+            : new(new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, Clock), options);
 
     /// <summary>Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.</summary>
     private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
@@ -388,7 +395,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         while (!connection.IsConnected)
         {
             _primary!.DiagnoseIfDisconnected(connection);
-            await Task.Delay(s_look, _stopping.Token).ConfigureAwait(false);
+            await Task.Delay(s_look, Clock, _stopping.Token).ConfigureAwait(false);
         }
         _isReached = true;
         if (!LeadsToCluster(connection))
@@ -401,7 +408,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         try
         {
             _cluster = FollowCluster(options, loggers, forcesFailover: false);
-            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.RetryTimeout, _stopping.Token))
+            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.RetryTimeout, Clock, _stopping.Token))
                 .ConfigureAwait(false);
         }
         catch (ArgumentException e)

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Connection;
@@ -41,6 +40,9 @@ internal sealed class RedisPrimary(
 
     /// <summary>Gets or sets the task that calls wait for until the first connection is open and the topology is known.</summary>
     public Task Starting { get; set; } = Task.CompletedTask;
+
+    /// <inheritdoc cref="RedisDeployment.Clock"/>
+    public TimeProvider Clock { get; init; } = TimeProvider.System;
 
     /// <summary>Gets the object that follows a failover behind one address; null with Sentinels and in a cluster.</summary>
     public AddressFollower? Address { get; init; }
@@ -111,7 +113,7 @@ internal sealed class RedisPrimary(
     {
         if (!Starting.IsCompleted)
         {
-            await Starting.WaitAsync(RetryTimeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Starting.WaitAsync(RetryTimeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             if (!Starting.IsCompleted)
             {
@@ -204,7 +206,7 @@ internal sealed class RedisPrimary(
     public async Task<DedicatedConnection> OpenDedicatedAsync(
         string purpose, TimeSpan longestReply, TimeSpan bound, CancellationToken cancellationToken)
     {
-        var start = Stopwatch.GetTimestamp();
+        var start = Clock.GetTimestamp();
         while (true)
         {
             var changed = Route?.Changed;
@@ -228,9 +230,9 @@ internal sealed class RedisPrimary(
             {
                 // The attempt was cancelled above, because the primary has changed. Try the new primary.
             }
-            catch (RedisConnectionException) when (changed is not null && Stopwatch.GetElapsedTime(start) < bound)
+            catch (RedisConnectionException) when (changed is not null && Clock.GetElapsedTime(start) < bound)
             {
-                await Task.WhenAny(changed, Task.Delay(s_openPause, cancellationToken)).ConfigureAwait(false);
+                await Task.WhenAny(changed, Task.Delay(s_openPause, Clock, cancellationToken)).ConfigureAwait(false);
             }
         }
     }
@@ -274,7 +276,7 @@ internal sealed class RedisPrimary(
     private async ValueTask<T> RetryAsync<T>(
         Func<IDatabase, bool, Task<T>> sendAsync, RedisKey? key, bool repeatable, bool isGuarded, CancellationToken cancellationToken)
     {
-        var start = Stopwatch.GetTimestamp();
+        var start = Clock.GetTimestamp();
         await WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         // The deployment may have turned out to be a cluster in the meantime.
         var at = Source is null && key is { } first && owner is not null ? owner(first) : this;
@@ -337,7 +339,7 @@ internal sealed class RedisPrimary(
     public async ValueTask<T> TraceScriptAsync<T>(string name, Func<ValueTask<T>> run)
     {
         using var span = CommandSpan.StartScript(name);
-        var start = Stopwatch.GetTimestamp();
+        var start = Clock.GetTimestamp();
         try
         {
             return await run().ConfigureAwait(false);
@@ -358,7 +360,7 @@ internal sealed class RedisPrimary(
         Func<IDatabase, Task<T>> command, bool repeatable, RedisKey? key, CancellationToken cancellationToken)
     {
         using var span = CommandSpan.StartCommands();
-        var start = Stopwatch.GetTimestamp();
+        var start = Clock.GetTimestamp();
         var profile = span is null ? null : CommandProfile.Begin(shared);
         try
         {
@@ -419,12 +421,12 @@ internal sealed class RedisPrimary(
         var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
         Route?.Observer.OnCommandFailed(start);
         ReportFailure(failed);
-        if ((unknown && !repeatable) || Stopwatch.GetElapsedTime(start) >= RetryTimeout)
+        if ((unknown && !repeatable) || Clock.GetElapsedTime(start) >= RetryTimeout)
         {
             throw unknown ? new RedisOutcomeUnknownException(failed)
                 : new RedisUnavailableException(Source?.Refusal is not null ? NoPrimary() : _diagnosis ?? failed);
         }
-        await Task.Delay(s_retryInterval, cancellationToken).ConfigureAwait(false);
+        await Task.Delay(s_retryInterval, Clock, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -438,8 +440,8 @@ internal sealed class RedisPrimary(
             _diagnosis = null;
             return;
         }
-        var (now, last) = (Environment.TickCount64, Volatile.Read(ref _lookedAt));
-        if (now - last >= 1000 && Interlocked.CompareExchange(ref _lookedAt, now, last) == last)
+        var (now, last) = (Clock.GetTimestamp(), Volatile.Read(ref _lookedAt));
+        if (Clock.GetElapsedTime(last, now) >= TimeSpan.FromSeconds(1) && Interlocked.CompareExchange(ref _lookedAt, now, last) == last)
         {
             _ = Background.Run(LookAsync);
         }

@@ -138,7 +138,7 @@ internal sealed class CommitQueue : IAsyncDisposable
                     lane.Acknowledged.ForEach(static w => w.Complete(here: false));
                     lane.Acknowledged.Clear();
                     Answered(lane);
-                    await Task.Delay(s_pause, _stopped).ConfigureAwait(false);
+                    await Task.Delay(s_pause, _primary.Clock, _stopped).ConfigureAwait(false);
                     group.RemoveAll(TryMoveToOtherShard);
                     Dequeue(group, _options.MaxBatch);
                 }
@@ -276,7 +276,7 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             if (_ackPolicy?.Node.Equals(node) != true)
             {
-                _ackPolicy = new ReplicaAckPolicy(_primary.Source, node) { HasRole = hasRole };
+                _ackPolicy = new ReplicaAckPolicy(_primary.Source, node, _primary.Clock) { HasRole = hasRole };
             }
             // Another server may now use this address.
             _ackPolicy.Invalidate();

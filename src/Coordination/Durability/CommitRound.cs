@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
@@ -122,7 +121,7 @@ internal sealed class CommitRound(
     /// <returns>The reply to <c>WAIT</c> if the required replicas have the writes; otherwise, a failure.</returns>
     private async Task<Acknowledgement> VerifyReplicasAsync(Acknowledgement acknowledgement, long? written)
     {
-        var began = Stopwatch.GetTimestamp();
+        var began = primary.Clock.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {
             var role = await connection.RefreshReplicasAsync().ConfigureAwait(false);
@@ -133,7 +132,7 @@ internal sealed class CommitRound(
             {
                 return acknowledgement;
             }
-            if (Stopwatch.GetElapsedTime(began) > options.AcknowledgeTimeout)
+            if (primary.Clock.GetElapsedTime(began) > options.AcknowledgeTimeout)
             {
                 return new Acknowledgement(Math.Max(required, 1), count, OnDisk: false);
             }

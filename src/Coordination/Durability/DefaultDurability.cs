@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class DefaultDurability(RedisDeployment deployment, Durability? configured = null)
 {
-    private const long RecheckMilliseconds = 5000;
+    private static readonly TimeSpan s_recheck = TimeSpan.FromSeconds(5);
 
     // The last check of each primary, and the time at which it began.
     private readonly ConcurrentDictionary<RedisPrimary, (Task Check, long At)> _checks = new();
@@ -35,9 +35,9 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             return Durability.Replica;
         }
-        if (!_checks.TryGetValue(primary, out var last) || last.Check.IsFaulted || Environment.TickCount64 - last.At > RecheckMilliseconds)
+        if (!_checks.TryGetValue(primary, out var last) || last.Check.IsFaulted || primary.Clock.GetElapsedTime(last.At) > s_recheck)
         {
-            _checks[primary] = last = (CheckAsync(primary), Environment.TickCount64);
+            _checks[primary] = last = (CheckAsync(primary), primary.Clock.GetTimestamp());
         }
         await last.Check.WaitAsync(cancellationToken).ConfigureAwait(false);
         return _hasReplicas ? Durability.Replica : Durability.Memory;

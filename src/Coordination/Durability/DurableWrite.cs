@@ -9,10 +9,11 @@ namespace AspireRedis.Coordination;
 
 /// <summary>A write in a <see cref="CommitQueue"/>, and the result for its caller.</summary>
 internal sealed class DurableWrite(
-    RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, Activity? span, CancellationToken cancellationToken)
+    RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, Activity? span, TimeProvider clock,
+    CancellationToken cancellationToken)
     : IValueTaskSource<RedisResult>
 {
-    private readonly long _start = Stopwatch.GetTimestamp();
+    private readonly long _start = clock.GetTimestamp();
 
     // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes. Complete can override this.
     private ManualResetValueTaskSourceCore<RedisResult> _completion = new() { RunContinuationsAsynchronously = true };
@@ -38,7 +39,7 @@ internal sealed class DurableWrite(
     public (EndPoint Node, RedisResult Result)? Inherited { get; set; }
 
     /// <summary>Gets the time since the caller requested the write.</summary>
-    public TimeSpan Age => Stopwatch.GetElapsedTime(_start);
+    public TimeSpan Age => clock.GetElapsedTime(_start);
 
     /// <summary>Gets the result of the script, which is available when the write has been acknowledged. Await it only once.</summary>
     public ValueTask<RedisResult> Completion => new(this, _completion.Version);

@@ -84,7 +84,7 @@ internal sealed class DurableWriter : IAsyncDisposable
         }
         var primary = _deployment.PrimaryOf(keys);
         using var span = CommandSpan.IsWanted ? CommandSpan.StartScript(script.Name) : null;
-        var start = Stopwatch.GetTimestamp();
+        var start = primary.Clock.GetTimestamp();
         try
         {
             return await CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken).ConfigureAwait(false);
@@ -128,7 +128,7 @@ internal sealed class DurableWriter : IAsyncDisposable
             var epoch = guard is null ? -1 : await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
             var standby = durability == Durability.Region ? await StandbyAsync(primary, cancellationToken).ConfigureAwait(false) : null;
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
-            var write = new DurableWrite(primary.Guarded(script), keys, arguments, durability, span, cancellationToken);
+            var write = new DurableWrite(primary.Guarded(script), keys, arguments, durability, span, primary.Clock, cancellationToken);
             await queue.AddAsync(write, cancellationToken).ConfigureAwait(false);
             RedisResult result;
             // A write cannot be recalled after it was sent. Cancellation only ends the caller's wait.

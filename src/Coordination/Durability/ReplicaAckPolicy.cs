@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
@@ -14,7 +13,7 @@ namespace AspireRedis.Coordination;
 /// replica could be promoted.
 /// </param>
 /// <param name="node">The address of the primary.</param>
-internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
+internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, TimeProvider clock)
 {
     // The time for which a reply to ROLE is valid. Sentinel checks its state every 100 ms, and never discovers and promotes a replica in
     // the same check.
@@ -72,7 +71,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
         {
             lock (_lock)
             {
-                return HasRole && (IsStale() || Stopwatch.GetElapsedTime(_askedAt) > s_reliance || Count().Excluded is { Count: > 0 });
+                return HasRole && (IsStale() || clock.GetElapsedTime(_askedAt) > s_reliance || Count().Excluded is { Count: > 0 });
             }
         }
     }
@@ -109,7 +108,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
     /// <returns>The reply; null if the server does not answer or is no longer the primary.</returns>
     public async Task<PrimaryRole?> RefreshAsync(IDatabase database)
     {
-        var asked = Stopwatch.GetTimestamp();
+        var asked = clock.GetTimestamp();
         var role = database.ExecuteAsync("ROLE");
         await ((Task)role).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!role.IsCompletedSuccessfully || await role.ConfigureAwait(false) is not { Length: 3 } answer || (string?)answer[0] != "master")
@@ -120,7 +119,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node)
         var answered = new PrimaryRole((long)answer[1],
             [.. ((RedisResult[])answer[2]!).Select(replica => ($"{replica[0]}:{replica[1]}", (long)replica[2]))]);
         // Until this reply expires, count these replicas even if a Sentinel reports one of them as disconnected.
-        var until = Stopwatch.GetTimestamp() + (long)(s_reliance.TotalSeconds * Stopwatch.Frequency);
+        var until = clock.GetTimestamp() + (long)(s_reliance.TotalSeconds * clock.TimestampFrequency);
         lock (_lock)
         {
             foreach (var (name, _) in answered.Replicas)

@@ -22,10 +22,10 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (deployment.Connecting is not { } connecting)
         {
             // The cluster client logs its own connections. An application that passes its own connection logs that connection itself.
-            await Task.WhenAny(deployment.Connected, Task.Delay(s_clusterWait, cancellationToken)).ConfigureAwait(false);
+            await Task.WhenAny(deployment.Connected, Task.Delay(s_clusterWait, deployment.Clock, cancellationToken)).ConfigureAwait(false);
             return;
         }
-        if (await Task.WhenAny(connecting, Task.Delay(s_startupWait, cancellationToken)).ConfigureAwait(false) != connecting)
+        if (await Task.WhenAny(connecting, Task.Delay(s_startupWait, deployment.Clock, cancellationToken)).ConfigureAwait(false) != connecting)
         {
             cancellationToken.ThrowIfCancellationRequested();
             _ = connecting.ContinueWith(c => Watch(c.Result), CancellationToken.None, TaskContinuationOptions.OnlyOnRanToCompletion,

@@ -33,6 +33,7 @@ public sealed class ClusterSwitchover
     // Redis itself cancels the switchover after 5 s.
     private static readonly TimeSpan s_promotion = TimeSpan.FromSeconds(6);
 
+    private readonly TimeProvider _clock;
     private readonly ConfigurationOptions _options;
     private readonly ILogger _logger;
 
@@ -41,13 +42,15 @@ public sealed class ClusterSwitchover
     /// </summary>
     /// <param name="options">The addresses of some cluster nodes, and the credentials.</param>
     /// <param name="logger">The logger.</param>
-    public ClusterSwitchover(ConfigurationOptions options, ILogger<ClusterSwitchover> logger)
+    /// <param name="clock">The clock for pauses and time limits; null for the system clock.</param>
+    public ClusterSwitchover(ConfigurationOptions options, ILogger<ClusterSwitchover> logger, TimeProvider? clock = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(logger);
         _options = options.Clone();
         RedisConnectionDefaults.Apply(_options);
         _logger = logger;
+        _clock = clock ?? TimeProvider.System;
     }
 
     /// <summary>Promotes a replica of the shard that contains <paramref name="key"/>.</summary>
@@ -71,7 +74,7 @@ public sealed class ClusterSwitchover
         options.Validate();
         using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis switchover", ActivityKind.Client);
         activity?.SetTag("db.system.name", "redis");
-        var began = Stopwatch.GetTimestamp();
+        var began = _clock.GetTimestamp();
         var links = new Dictionary<EndPoint, NodeLink>();
         try
         {
@@ -80,15 +83,15 @@ public sealed class ClusterSwitchover
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from.Address!));
             await WaitForOldVotesToExpireAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            var asked = Stopwatch.GetTimestamp();
+            var asked = _clock.GetTimestamp();
             // The replica can become the primary at any time from now on, so cancellation no longer has an effect.
             await links[replica.Address!].ExecuteAsync(CancellationToken.None, "CLUSTER", "FAILOVER").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("asked"));
             await PromotedAsync(links[replica.Address!]).ConfigureAwait(false);
-            var paused = Stopwatch.GetElapsedTime(asked);
+            var paused = _clock.GetElapsedTime(asked);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(replica.Address!));
             await WaitForAgreementAsync(KeySlot.Of(key), replica, from, links, options).ConfigureAwait(false);
-            var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, Stopwatch.GetElapsedTime(began));
+            var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, _clock.GetElapsedTime(began));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for at most {Paused:0} ms.",
                 EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), paused.TotalMilliseconds);
             return result;
@@ -138,10 +141,10 @@ public sealed class ClusterSwitchover
             .ConfigureAwait(false) is [string text] ? ClusterView.Parse(text, link.Node) : null;
 
     /// <summary>Returns the primary that serves a slot, and the replica that is the most up to date.</summary>
-    private static async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(int slot, List<ClusterView> views,
+    private async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(int slot, List<ClusterView> views,
         Dictionary<EndPoint, NodeLink> links, PlannedSwitchoverOptions options, CancellationToken cancellationToken)
     {
-        var claims = new SlotClaims();
+        var claims = new SlotClaims(_clock);
         views.ForEach(v => claims.Apply(v));
         var owner = claims.OwnerOf(slot)
             ?? throw new SwitchoverException(views.Count == 0 ? "None of the cluster's nodes respond. Check the addresses and the credentials."
@@ -202,31 +205,31 @@ public sealed class ClusterSwitchover
             _logger.LogInformation("{Replica} may have won an election recently. The switchover will start in {Seconds:0} s.", replica.Name,
                 (retry - age).Value.TotalSeconds);
             // The age is rounded down to whole seconds.
-            await Task.Delay(retry.Value - age + TimeSpan.FromSeconds(1), cancellationToken).ConfigureAwait(false);
+            await Task.Delay(retry.Value - age + TimeSpan.FromSeconds(1), _clock, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    private static async Task PromotedAsync(NodeLink replica)
+    private async Task PromotedAsync(NodeLink replica)
     {
-        var asked = Stopwatch.GetTimestamp();
+        var asked = _clock.GetTimestamp();
         while (!(await NodeRole.ReadAsync(replica).ConfigureAwait(false)).IsPrimary)
         {
-            if (Stopwatch.GetElapsedTime(asked) > s_promotion)
+            if (_clock.GetElapsedTime(asked) > s_promotion)
             {
                 throw new SwitchoverException(
                     $"{replica.Name} was not promoted within {s_promotion.TotalSeconds:0} s. Writes continue on the old primary.");
             }
-            await Task.Delay(s_look, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(s_look, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
     /// <summary>
     /// Waits until all nodes that answer report the new primary for the slot. The old primary must be one of these nodes.
     /// </summary>
-    private static async Task WaitForAgreementAsync(int slot, ClusterNodeState promoted, ClusterNodeState former,
+    private async Task WaitForAgreementAsync(int slot, ClusterNodeState promoted, ClusterNodeState former,
         Dictionary<EndPoint, NodeLink> links, PlannedSwitchoverOptions options)
     {
-        var began = Stopwatch.GetTimestamp();
+        var began = _clock.GetTimestamp();
         while (true)
         {
             var views = (await Task.WhenAll(links.Values.Select(l => AskAsync(l, CancellationToken.None)))
@@ -236,13 +239,13 @@ public sealed class ClusterSwitchover
             {
                 return;
             }
-            if (Stopwatch.GetElapsedTime(began) > PlannedSwitchoverOptions.AgreementTimeout)
+            if (_clock.GetElapsedTime(began) > PlannedSwitchoverOptions.AgreementTimeout)
             {
                 var missing = other is null ? $"{former.Name}, the old primary, does not answer"
                     : $"{other.Self.Name} does not report it as the primary";
                 throw new SwitchoverException($"{promoted.Name} was promoted, but {missing}.", promoted: true);
             }
-            await Task.Delay(10 * s_look, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(10 * s_look, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 }

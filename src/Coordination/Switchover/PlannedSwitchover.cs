@@ -28,6 +28,7 @@ public sealed class PlannedSwitchover
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan s_probe = TimeSpan.FromSeconds(1);
 
+    private readonly TimeProvider _clock;
     private readonly ConfigurationOptions _options;
     private readonly string _service;
     private readonly ILogger _logger;
@@ -37,8 +38,9 @@ public sealed class PlannedSwitchover
     /// </summary>
     /// <param name="options">The addresses of the Sentinels, the service name, and the credentials.</param>
     /// <param name="logger">The logger.</param>
+    /// <param name="clock">The clock for pauses and time limits; null for the system clock.</param>
     /// <exception cref="ArgumentException">The options have no service name.</exception>
-    public PlannedSwitchover(ConfigurationOptions options, ILogger<PlannedSwitchover> logger)
+    public PlannedSwitchover(ConfigurationOptions options, ILogger<PlannedSwitchover> logger, TimeProvider? clock = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(logger);
@@ -51,6 +53,7 @@ public sealed class PlannedSwitchover
         _options.ServiceName = null;
         _service = options.ServiceName;
         _logger = logger;
+        _clock = clock ?? TimeProvider.System;
     }
 
     /// <summary>Promotes a replica.</summary>
@@ -73,7 +76,7 @@ public sealed class PlannedSwitchover
         options.Validate();
         using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis switchover", ActivityKind.Client);
         activity?.SetTag("db.system.name", "redis");
-        var began = Stopwatch.GetTimestamp();
+        var began = _clock.GetTimestamp();
         var links = new List<SentinelMonitor>();
         var probes = new List<NodeLink>();
         try
@@ -96,7 +99,7 @@ public sealed class PlannedSwitchover
                     + "Those writes may be lost.", promoted: true);
             }
             await WaitForAgreementAsync(links, majority, to, options, began).ConfigureAwait(false);
-            var result = new PlannedSwitchoverResult(from, to.Node, paused, Stopwatch.GetElapsedTime(began));
+            var result = new PlannedSwitchoverResult(from, to.Node, paused, _clock.GetElapsedTime(began));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for {Paused:0} ms.",
                 EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), result.Paused.TotalMilliseconds);
             return result;
@@ -126,7 +129,7 @@ public sealed class PlannedSwitchover
         var left = _options.EndPoints.ToList();
         while (left.Count > 0)
         {
-            var opened = left.ConvertAll(node => new SentinelMonitor(_options, node, _service, onMessage: null));
+            var opened = left.ConvertAll(node => new SentinelMonitor(_options, node, _service, _clock, onMessage: null));
             links.AddRange(opened);
             await Task.WhenAll(opened.Select(l => l.RefreshAsync())).ConfigureAwait(false);
             roster.Refresh([.. links.Where(l => l.View is not null).Select(l => (l.Node, l.View!))], TimeSpan.Zero);
@@ -232,7 +235,7 @@ public sealed class PlannedSwitchover
         // The address alone is not sufficient, because a server can become the primary again before the key of its last switchover expires.
         var announcement = FormattableString.Invariant($"{Text(primary.Node)} {sentinel.View!.Epoch}");
         await AnnounceAsync(primary, announcement, (2 * longest) + 10_000).ConfigureAwait(false);
-        var paused = Stopwatch.GetTimestamp();
+        var paused = _clock.GetTimestamp();
         NodeLink? promoted = null;
         try
         {
@@ -249,7 +252,7 @@ public sealed class PlannedSwitchover
                 while ((await NodeRole.ReadAsync(replica, CancellationToken.None).ConfigureAwait(false)).Offset < offset)
                 {
                     ThrowIfTooLate($"replica {Text(replica.Node)} did not catch up");
-                    await Task.Delay(s_look, cancellationToken).ConfigureAwait(false);
+                    await Task.Delay(s_look, _clock, cancellationToken).ConfigureAwait(false);
                 }
             }
             activity?.AddEvent(new ActivityEvent("caught up"));
@@ -273,20 +276,20 @@ public sealed class PlannedSwitchover
             while ((promoted = await FindPromotedAsync(replicas).ConfigureAwait(false)) is null)
             {
                 // The Sentinel cannot be stopped, so keep writes paused for as long as possible.
-                if (Stopwatch.GetElapsedTime(paused) > options.MaxPause * 0.9)
+                if (_clock.GetElapsedTime(paused) > options.MaxPause * 0.9)
                 {
                     throw new SwitchoverException(
                         $"Sentinel {Text(sentinel.Node)} has not promoted a replica within {options.MaxPause.TotalMilliseconds:0} ms, "
                         + "but may still do so. In that case, the writes that the old primary accepts from now on will be lost. "
                         + "Check which node is the primary before you try again.");
                 }
-                await Task.Delay(s_look, CancellationToken.None).ConfigureAwait(false);
+                await Task.Delay(s_look, _clock, CancellationToken.None).ConfigureAwait(false);
             }
             activity?.AddEvent(new ActivityEvent("promoted"));
             // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
             // writes, and the clients send them to the new one.
             await DemoteAsync(primary, promoted).ConfigureAwait(false);
-            return (promoted, Stopwatch.GetElapsedTime(paused));
+            return (promoted, _clock.GetElapsedTime(paused));
         }
         catch (Exception e) when (promoted is null)
         {
@@ -301,10 +304,10 @@ public sealed class PlannedSwitchover
         void ThrowIfTooLate(string what)
         {
             // The promotion needs the second half of the pause. If it came later, the old primary would accept writes and then lose them.
-            if (Stopwatch.GetElapsedTime(paused) > options.MaxPause / 2)
+            if (_clock.GetElapsedTime(paused) > options.MaxPause / 2)
             {
                 throw new SwitchoverException(
-                    $"The switchover was stopped after {Stopwatch.GetElapsedTime(paused).TotalMilliseconds:0} ms: {what}. "
+                    $"The switchover was stopped after {_clock.GetElapsedTime(paused).TotalMilliseconds:0} ms: {what}. "
                     + "Writes continue on the old primary.");
             }
         }
@@ -390,7 +393,7 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>Waits until all Sentinels that answer report the new primary and the end of the failover.</summary>
-    private static async Task WaitForAgreementAsync(List<SentinelMonitor> links, int majority, NodeLink promoted,
+    private async Task WaitForAgreementAsync(List<SentinelMonitor> links, int majority, NodeLink promoted,
         PlannedSwitchoverOptions options, long began)
     {
         while (true)
@@ -401,13 +404,13 @@ public sealed class PlannedSwitchover
             {
                 return;
             }
-            if (Stopwatch.GetElapsedTime(began) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
+            if (_clock.GetElapsedTime(began) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
             {
                 throw new SwitchoverException(
                     $"{Text(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
-                    + $"{Stopwatch.GetElapsedTime(began).TotalSeconds:0} s.", promoted: true);
+                    + $"{_clock.GetElapsedTime(began).TotalSeconds:0} s.", promoted: true);
             }
-            await Task.Delay(10 * s_look).ConfigureAwait(false);
+            await Task.Delay(10 * s_look, _clock).ConfigureAwait(false);
         }
     }
 

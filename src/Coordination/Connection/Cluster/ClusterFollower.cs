@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -34,14 +33,14 @@ internal sealed class ClusterFollower : IAsyncDisposable
     private readonly ForcedFailover? _forced;
     private readonly HashSet<EndPoint> _seeds;
     private readonly Lock _lock = new();
-    private readonly long _began = Stopwatch.GetTimestamp();
+    private readonly long _began;
     private readonly Dictionary<EndPoint, ClusterNodeMonitor> _watches = [];
     private readonly Dictionary<EndPoint, long> _namedAt = [];
     private readonly Dictionary<string, EndPoint> _addresses = new(StringComparer.Ordinal);
     // Maps the ID of each replica to its primary, and to whether the replica is considered down.
     private readonly Dictionary<string, (string PrimaryId, bool IsFailed)> _following = new(StringComparer.Ordinal);
     private readonly HashSet<string> _reporters = new(StringComparer.Ordinal);
-    private readonly SlotClaims _claims = new();
+    private readonly SlotClaims _claims;
     // Maps the ID of each primary and replica to its shard.
     private readonly Dictionary<string, ClusterShard> _shardOfNode = new(StringComparer.Ordinal);
     private readonly List<ClusterShard> _found = [];
@@ -60,8 +59,9 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <param name="options">The addresses of some nodes, and the credentials.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="forcesFailover">true to use <see cref="ForcedFailover"/>.</param>
-    public ClusterFollower(ConfigurationOptions options, ILogger<ClusterFollower> logger, bool forcesFailover)
+    public ClusterFollower(ConfigurationOptions options, ILogger<ClusterFollower> logger, bool forcesFailover, TimeProvider clock)
     {
+        (Clock, _began, _claims, Replicas) = (clock, clock.GetTimestamp(), new(clock), new(clock));
         _options = options;
         _logger = logger;
         _forced = forcesFailover ? new ForcedFailover(this, logger) : null;
@@ -84,7 +84,9 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Gets a task that completes when a slot moves to another shard.</summary>
     public Task SlotMapChanged => Volatile.Read(ref _slotMapChanged).Task;
 
-    public ClusterReplicas Replicas { get; } = new();
+    public ClusterReplicas Replicas { get; }
+
+    public TimeProvider Clock { get; }
 
     /// <summary>
     /// Gets the last error that prevented the follower from reading a node's state; null if there was none or the slots are known. The
@@ -109,7 +111,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
 
     /// <summary>Gets the time to wait before a node is polled again.</summary>
     internal TimeSpan PollInterval
-        => Volatile.Read(ref _refreshRequestedAt) is > 0 and var at && Stopwatch.GetElapsedTime(at) < s_fastPollPeriod
+        => Volatile.Read(ref _refreshRequestedAt) is > 0 and var at && Clock.GetElapsedTime(at) < s_fastPollPeriod
             ? s_fastPollInterval : s_pollInterval;
 
     /// <summary>Returns the shard that serves a slot; null if it is not known.</summary>
@@ -121,11 +123,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
         TaskCompletionSource hurried;
         lock (_lock)
         {
-            if (_refreshRequestedAt > 0 && Stopwatch.GetElapsedTime(_refreshRequestedAt) < s_minRefreshInterval)
+            if (_refreshRequestedAt > 0 && Clock.GetElapsedTime(_refreshRequestedAt) < s_minRefreshInterval)
             {
                 return;
             }
-            Volatile.Write(ref _refreshRequestedAt, Stopwatch.GetTimestamp());
+            Volatile.Write(ref _refreshRequestedAt, Clock.GetTimestamp());
             hurried = _refreshRequested;
             _refreshRequested = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
@@ -201,7 +203,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             UpdateNodes(watch, view);
             gone = RemoveStaleNodes();
             var isBelieved = _topologyReady.Task.IsCompleted || _shards.Count > 0 || _reporters.Count > view.Nodes.Count / 2
-                || Stopwatch.GetElapsedTime(_began) > s_others;
+                || Clock.GetElapsedTime(_began) > s_others;
             if (_isDue && isBelieved)
             {
                 RebuildSlotMap();
@@ -263,7 +265,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Updates the address of each node and the shard of each replica.</summary>
     private void UpdateNodes(ClusterNodeMonitor watch, ClusterView view)
     {
-        var now = Stopwatch.GetTimestamp();
+        var now = Clock.GetTimestamp();
         foreach (var node in view.Nodes.Where(n => !n.IsUnknown))
         {
             // Prefer the address that a node reports for itself, because other nodes may still have an old one.
@@ -301,7 +303,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Removes nodes that have been missing from all reports for some time.</summary>
     private List<ClusterNodeMonitor> RemoveStaleNodes()
     {
-        var gone = _watches.Where(w => !_seeds.Contains(w.Key) && Stopwatch.GetElapsedTime(_namedAt.GetValueOrDefault(w.Key)) > s_forgotten)
+        var gone = _watches.Where(w => !_seeds.Contains(w.Key) && Clock.GetElapsedTime(_namedAt.GetValueOrDefault(w.Key)) > s_forgotten)
             .ToList();
         foreach (var (node, _) in gone)
         {

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
@@ -33,7 +32,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     public EndPoint Node { get; }
 
     /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
-    public bool IsAlive => _isAnswering && Stopwatch.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alive;
+    public bool IsAlive => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alive;
 
     public bool HasAnswered => Volatile.Read(ref _answeredAt) != 0;
 
@@ -60,7 +59,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
             try
             {
                 var view = await ClusterView.ReadAsync(_link, stopping).ConfigureAwait(false);
-                Volatile.Write(ref _answeredAt, Stopwatch.GetTimestamp());
+                Volatile.Write(ref _answeredAt, _cluster.Clock.GetTimestamp());
                 (_isAnswering, _told) = (true, null);
                 _cluster.Apply(this, view);
             }
@@ -74,7 +73,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
                 _isAnswering = false;
                 _cluster.OnNodeFailed(this, e, wasAnswering);
             }
-            await Task.WhenAny(hurried, Task.Delay(_cluster.PollInterval, stopping)).ConfigureAwait(false);
+            await Task.WhenAny(hurried, Task.Delay(_cluster.PollInterval, _cluster.Clock, stopping)).ConfigureAwait(false);
         }
     }
 }

@@ -1,12 +1,10 @@
-using System.Diagnostics;
-
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
 /// Counts the replicas that the cluster could promote if a primary failed. All of them must acknowledge a durable write; see <see
 /// cref="PromotableReplicas"/>. Safe for concurrent use.
 /// </summary>
-internal sealed class ClusterReplicas
+internal sealed class ClusterReplicas(TimeProvider clock)
 {
     private static readonly TimeSpan s_fresh = TimeSpan.FromSeconds(5);
 
@@ -29,7 +27,7 @@ internal sealed class ClusterReplicas
             {
                 _version++;
             }
-            _reports[view.ReporterId] = new(living, Stopwatch.GetTimestamp());
+            _reports[view.ReporterId] = new(living, clock.GetTimestamp());
         }
     }
 
@@ -43,7 +41,7 @@ internal sealed class ClusterReplicas
     {
         lock (_lock)
         {
-            var fresh = _reports.Values.Where(s => Stopwatch.GetElapsedTime(s.At) < s_fresh).ToList();
+            var fresh = _reports.Values.Where(s => clock.GetElapsedTime(s.At) < s_fresh).ToList();
             // If there is no recent report, this process may be cut off from the network. In that case, use the old reports.
             var listed = (fresh.Count > 0 ? fresh : [.. _reports.Values]).SelectMany(s => s.Living).Where(r => r.Primary == primaryId)
                 .Select(r => r.Name).ToHashSet(StringComparer.Ordinal);
@@ -51,13 +49,13 @@ internal sealed class ClusterReplicas
             // proxy. Always count such a replica, because no report would show that it is down.
             var count = followers.Keys.Count(name => listed.Contains(name) || !_everListed.Contains(name));
             return new PromotableCount(count, listed.IsSubsetOf(followers.Keys),
-                fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * Stopwatch.Frequency) : long.MaxValue, 0, _version);
+                fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue, 0, _version);
         }
     }
 
     /// <summary>Returns true if a count is still valid: no report has changed it since, and none has expired.</summary>
     public bool IsCurrent(in PromotableCount count)
-        => count.Version == Volatile.Read(ref _version) && Stopwatch.GetTimestamp() < count.ValidUntil;
+        => count.Version == Volatile.Read(ref _version) && clock.GetTimestamp() < count.ValidUntil;
 
     private sealed record NodeReport(IReadOnlyList<(string Primary, string Name)> Living, long At);
 }

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using AspireRedis.Coordination.Diagnostics;
@@ -40,7 +39,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         _logger = logger;
         _ids[primary] = _primaryId = primaryId;
         Index = index;
-        Route = new PrimaryRoute(new FailoverObserver(logger, isAnnounced: false));
+        Route = new PrimaryRoute(new FailoverObserver(logger, cluster.Clock, isAnnounced: false), cluster.Clock);
         Route.Follow(primary, planned: false);
         Options = options.Clone();
         new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, string.Create(CultureInfo.InvariantCulture, $"cluster-shard-{index + 1}"));
@@ -108,9 +107,9 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <param name="bound">The maximum time to wait until the former primary replicates from the new one.</param>
     public async Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound)
     {
-        var began = Stopwatch.GetTimestamp();
+        var began = Route.Clock.GetTimestamp();
         Refresh();
-        while (Stopwatch.GetElapsedTime(began) < bound)
+        while (Route.Clock.GetElapsedTime(began) < bound)
         {
             var changed = Route.Changed;
             var primary = Route.Primary!;
@@ -133,7 +132,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
                     // The node may answer the next request.
                 }
             }
-            await Task.WhenAny(changed, Task.Delay(s_look)).ConfigureAwait(false);
+            await Task.WhenAny(changed, Task.Delay(s_look, Route.Clock)).ConfigureAwait(false);
         }
         return null;
     }

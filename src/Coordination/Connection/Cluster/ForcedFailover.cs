@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
@@ -44,9 +43,9 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// <summary>Called when the port of a shard's primary refuses connections. Checks the replicas in the background.</summary>
     public void Begin(ClusterShard shard, EndPoint primary)
     {
-        var now = Stopwatch.GetTimestamp();
+        var now = cluster.Clock.GetTimestamp();
         if (_begunAt.TryGetValue(shard, out var begunAt)
-            ? Stopwatch.GetElapsedTime(begunAt, now) > s_retryInterval && _begunAt.TryUpdate(shard, now, begunAt)
+            ? cluster.Clock.GetElapsedTime(begunAt, now) > s_retryInterval && _begunAt.TryUpdate(shard, now, begunAt)
             : _begunAt.TryAdd(shard, now))
         {
             _ = Background.Run(() => RunAsync(shard, primary));
@@ -87,7 +86,7 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// <summary>Returns the replica with the most data if all replicas have just lost their primary; otherwise, null.</summary>
     private async Task<ClusterNodeMonitor?> FindReplicaAsync(ClusterShard shard, EndPoint primary)
     {
-        for (var began = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(began) < s_witness; await Task.Delay(s_look)
+        for (var began = cluster.Clock.GetTimestamp(); cluster.Clock.GetElapsedTime(began) < s_witness; await Task.Delay(s_look, cluster.Clock)
             .ConfigureAwait(false))
         {
             var replicas = cluster.LivingReplicasOf(shard.PrimaryId);
@@ -121,7 +120,7 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// Returns true if the replica may still have votes from its last election. Redis 7.0 would count them again, and the promotion would
     /// fail; see <c>ClusterSwitchover</c>.
     /// </summary>
-    private static async Task<bool> WasElectedRecentlyAsync(ClusterShard shard, ClusterNodeMonitor replica)
+    private async Task<bool> WasElectedRecentlyAsync(ClusterShard shard, ClusterNodeMonitor replica)
     {
         if (!((string)(await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "INFO").ConfigureAwait(false))!)
             .Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
@@ -131,7 +130,7 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
         var timeout = await replica.ExecuteAsync(CancellationToken.None, "CONFIG", "GET", "cluster-node-timeout")
             .ConfigureAwait(false) is object?[] { Length: 2 } pair
             ? TimeSpan.FromMilliseconds(Number((string)pair[1]!)) : s_defaultNodeTimeout;
-        return Stopwatch.GetElapsedTime(shard.Route.ChangedAt) < 4 * timeout;
+        return cluster.Clock.GetElapsedTime(shard.Route.ChangedAt) < 4 * timeout;
     }
 
     private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
@@ -17,11 +15,16 @@ internal sealed class SlotClaims
 
     private static readonly TimeSpan s_forgotten = TimeSpan.FromSeconds(10);
 
+    private readonly TimeProvider _clock;
     private readonly string?[] _owners = new string?[KeySlot.Count];
     private readonly long[] _epochs = new long[KeySlot.Count];
     private readonly Dictionary<string, long> _named = new(StringComparer.Ordinal);
 
-    public SlotClaims() => Array.Fill(_epochs, GivenUp);
+    public SlotClaims(TimeProvider clock)
+    {
+        _clock = clock;
+        Array.Fill(_epochs, GivenUp);
+    }
 
     /// <summary>Returns the ID of the node that serves a slot; null if it is not known.</summary>
     public string? OwnerOf(int slot) => _owners[slot];
@@ -29,7 +32,7 @@ internal sealed class SlotClaims
     /// <summary>Adds a node's report. Returns true if a slot is now served by another node.</summary>
     public bool Apply(ClusterView view)
     {
-        var now = Stopwatch.GetTimestamp();
+        var now = _clock.GetTimestamp();
         foreach (var node in view.Nodes)
         {
             _named[node.Id] = now;
@@ -88,7 +91,7 @@ internal sealed class SlotClaims
     {
         foreach (var (id, at) in _named)
         {
-            if (Stopwatch.GetElapsedTime(at, now) < s_forgotten)
+            if (_clock.GetElapsedTime(at, now) < s_forgotten)
             {
                 continue;
             }

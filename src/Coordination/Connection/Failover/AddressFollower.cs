@@ -17,7 +17,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="inner">The tunnel that the options had before.</param>
 /// <param name="silence">The time to wait for a reply before the server is considered unavailable.</param>
 /// <param name="logger">The logger.</param>
-internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger) : Tunnel
+internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger, TimeProvider clock) : Tunnel
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
@@ -47,13 +47,13 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
     {
         for (string? problem = null; ;)
         {
-            await Task.Delay(s_pause, stopping).ConfigureAwait(false);
+            await Task.Delay(s_pause, clock, stopping).ConfigureAwait(false);
             if (problem is not null || !connection.IsConnected)
             {
                 // The rejections so far may have come through connections that are now closed.
                 _hasRejectedWrite = false;
             }
-            await Task.WhenAny(_failed.Task, Task.Delay(problem is null ? s_interval - s_pause : TimeSpan.Zero, stopping))
+            await Task.WhenAny(_failed.Task, Task.Delay(problem is null ? s_interval - s_pause : TimeSpan.Zero, clock, stopping))
                 .ConfigureAwait(false);
             Volatile.Write(ref _failed, new(TaskCreationOptions.RunContinuationsAsynchronously));
             if (!connection.IsConnected)

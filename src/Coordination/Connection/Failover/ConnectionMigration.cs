@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -69,7 +68,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
         if (planned)
         {
             // Give the dedicated connections time to receive their last replies.
-            await Task.Delay(s_bound).ConfigureAwait(false);
+            await Task.Delay(s_bound, route.Clock).ConfigureAwait(false);
             route.Fence(dedicated: true);
         }
     }
@@ -77,7 +76,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// <summary>Waits until the old primary has answered all commands or the connection is lost.</summary>
     private async Task DrainAsync(IConnectionMultiplexer connection)
     {
-        var began = Stopwatch.GetTimestamp();
+        var began = route.Clock.GetTimestamp();
         var bound = planned ? s_bound : s_lastAnswers;
         try
         {
@@ -86,10 +85,10 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
                 // No command is waiting for a reply. The client sends its queued commands after it reconnects.
                 return;
             }
-            while (bound - Stopwatch.GetElapsedTime(began) is var left && left > TimeSpan.Zero
+            while (bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero
                 && await IsPrimaryAsync(connection, left).ConfigureAwait(false) && planned)
             {
-                await Task.Delay(s_look).ConfigureAwait(false);
+                await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
             }
         }
         catch (Exception e)
@@ -104,10 +103,10 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose them, and their
     /// outcome would be unknown.
     /// </remarks>
-    private static async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
+    private async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
     {
-        var began = Stopwatch.GetTimestamp();
-        while (s_bound - Stopwatch.GetElapsedTime(began) is var left && left > TimeSpan.Zero)
+        var began = route.Clock.GetTimestamp();
+        while (s_bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero)
         {
             try
             {
@@ -124,7 +123,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 // The command was sent on the closed socket, or the client refused to send it.
             }
-            await Task.Delay(s_look).ConfigureAwait(false);
+            await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
         }
     }
 

@@ -15,7 +15,7 @@ namespace AspireRedis.Coordination.Connection;
 /// true if Sentinels announce each change of the primary, possibly after this process has noticed it; false for a cluster, which does not
 /// announce changes.
 /// </param>
-internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
+internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool isAnnounced = true)
 {
     // A command that takes longer counts as delayed.
     private static readonly TimeSpan s_stalled = TimeSpan.FromMilliseconds(100);
@@ -30,8 +30,8 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
     private const int MaxLinks = 100;
 
     private readonly Lock _lock = new();
-    private readonly long _origin = Stopwatch.GetTimestamp();
-    private readonly DateTimeOffset _originTime = DateTimeOffset.UtcNow;
+    private readonly long _origin = clock.GetTimestamp();
+    private readonly DateTimeOffset _originTime = clock.GetUtcNow();
     private readonly Dictionary<string, Sign> _signs = new(StringComparer.Ordinal);
     private Failover? _failover;
     private long _firstTrouble;
@@ -47,7 +47,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
     /// <summary>Called when a command succeeds. The command started at <paramref name="start"/>.</summary>
     public void OnCommandSucceeded(long start)
     {
-        var stalled = Stopwatch.GetElapsedTime(start) >= s_stalled;
+        var stalled = clock.GetElapsedTime(start) >= s_stalled;
         if (!_alert && !stalled)
         {
             return;
@@ -66,7 +66,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
             }
             else if (_failover.FirstSuccess == 0)
             {
-                _failover.FirstSuccess = Stopwatch.GetTimestamp();
+                _failover.FirstSuccess = clock.GetTimestamp();
                 _signs.TryAdd("first-success", new Sign(_failover.FirstSuccess, null));
             }
         }
@@ -106,7 +106,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
             {
                 return;
             }
-            if (message[0] == '+' && _signs.TryAdd(message[1..], new Sign(Stopwatch.GetTimestamp(), sentinel)))
+            if (message[0] == '+' && _signs.TryAdd(message[1..], new Sign(clock.GetTimestamp(), sentinel)))
             {
                 _alert = true;
                 if (message is "+sdown" or "+odown")
@@ -131,7 +131,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
             {
                 Complete(_failover);
             }
-            _failover = failover = new Failover(from, to, planned, Stopwatch.GetTimestamp());
+            _failover = failover = new Failover(from, to, planned, clock.GetTimestamp());
             _recent = [new FailoverReport(EndPointCollection.ToString(from), EndPointCollection.ToString(to), planned, Time(failover.At),
                 IsOver: false, Blackout: null), .. _recent.Take(9)];
             _signs["followed"] = new Sign(failover.At, null);
@@ -156,15 +156,15 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
     {
         while (true)
         {
-            await Task.Delay(s_look).ConfigureAwait(false);
+            await Task.Delay(s_look, clock).ConfigureAwait(false);
             lock (_lock)
             {
                 if (!ReferenceEquals(_failover, failover))
                 {
                     return;
                 }
-                var over = failover.FirstSuccess > 0 && Stopwatch.GetElapsedTime(failover.FirstSuccess) > s_stragglers;
-                if ((over && (!isAnnounced || _signs.ContainsKey("switch-master"))) || Stopwatch.GetElapsedTime(failover.At) > s_patience)
+                var over = failover.FirstSuccess > 0 && clock.GetElapsedTime(failover.FirstSuccess) > s_stragglers;
+                if ((over && (!isAnnounced || _signs.ContainsKey("switch-master"))) || clock.GetElapsedTime(failover.At) > s_patience)
                 {
                     Complete(failover);
                     return;
@@ -180,7 +180,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
     private void Complete(Failover failover)
     {
         TimeSpan? blackout = _firstTrouble > 0 && failover.FirstSuccess > 0
-            ? Stopwatch.GetElapsedTime(_firstTrouble, failover.FirstSuccess) : null;
+            ? clock.GetElapsedTime(_firstTrouble, failover.FirstSuccess) : null;
         var begin = _signs.Values.Min(s => s.At);
         begin = _firstTrouble > 0 ? Math.Min(begin, _firstTrouble) : begin;
         // The span has no parent, because a failover does not belong to a request.
@@ -224,7 +224,7 @@ internal sealed class FailoverObserver(ILogger logger, bool isAnnounced = true)
 
     private void Trouble(long start) => _firstTrouble = _firstTrouble == 0 ? start : Math.Min(_firstTrouble, start);
 
-    private DateTimeOffset Time(long ticks) => _originTime + (Stopwatch.GetElapsedTime(0, ticks) - Stopwatch.GetElapsedTime(0, _origin));
+    private DateTimeOffset Time(long ticks) => _originTime + clock.GetElapsedTime(_origin, ticks);
 
     private readonly record struct Sign(long At, EndPoint? Sentinel);
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using StackExchange.Redis;
@@ -32,6 +31,8 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
         _given = given;
     }
 
+    private TimeProvider Clock => _route?.Clock ?? TimeProvider.System;
+
     /// <summary>Applies this policy to the options of one connection.</summary>
     /// <param name="options">The options. If you clone them for another connection, call this method for the clone too.</param>
     /// <param name="route">The route whose changes trigger a reconnect; null if there is none.</param>
@@ -46,7 +47,7 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     public bool ShouldRetry(long currentRetryCount, int timeElapsedMillisecondsSinceLastRetry)
     {
         var elapsed = TimeSpan.FromMilliseconds(timeElapsedMillisecondsSinceLastRetry);
-        return _route is { ChangedAt: > 0 and var changed } && Stopwatch.GetElapsedTime(changed) < elapsed
+        return _route is { ChangedAt: > 0 and var changed } && Clock.GetElapsedTime(changed) < elapsed
             || elapsed >= TimeSpan.FromMilliseconds(500) && (elapsed >= s_handshake || !IsInHandshake(elapsed));
     }
 
@@ -55,12 +56,12 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     /// a failed attempt. Later attempts are ignored, because they belong to other connections.
     /// </summary>
     private bool IsInHandshake(TimeSpan elapsed)
-        => _attempts.Values.Where(a => Stopwatch.GetElapsedTime(a.Start) <= elapsed + s_tick)
+        => _attempts.Values.Where(a => Clock.GetElapsedTime(a.Start) <= elapsed + s_tick)
             .OrderBy(a => a.Start).FirstOrDefault().Socket is { Connected: true };
 
     private void Begin(EndPoint node, ConnectionType type, Socket socket)
     {
-        _attempts[(node, type)] = (socket, Stopwatch.GetTimestamp());
+        _attempts[(node, type)] = (socket, Clock.GetTimestamp());
         _given?.Invoke(node, type, socket);
     }
 }

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Connection;
 /// A failover closes the sockets but keeps the client objects. Each client reconnects through <see cref="PrimaryTunnel"/>, which gets the
 /// new address from this class.
 /// </remarks>
-internal sealed class PrimaryRoute
+internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<Socket, (EndPoint Node, bool Dedicated)> _sockets = [];
@@ -32,15 +32,15 @@ internal sealed class PrimaryRoute
     private EndPoint? _primary;
     private long _changedAt;
 
-    public PrimaryRoute(FailoverObserver observer) => Observer = observer;
+    public TimeProvider Clock => clock;
 
     /// <summary>Gets the observer that measures how long failovers affect commands.</summary>
-    public FailoverObserver Observer { get; }
+    public FailoverObserver Observer => observer;
 
     /// <summary>Gets the address of the current primary; null until it is known.</summary>
     public EndPoint? Primary => Volatile.Read(ref _primary);
 
-    /// <summary>Gets the time at which the primary last changed, in <see cref="Stopwatch"/> ticks; 0 until a primary is known.</summary>
+    /// <summary>Gets the time at which the primary last changed, as a timestamp of the clock; 0 until a primary is known.</summary>
     public long ChangedAt => Volatile.Read(ref _changedAt);
 
     /// <summary>Gets a task that completes when the primary next changes.</summary>
@@ -74,7 +74,7 @@ internal sealed class PrimaryRoute
         {
             lock (_lock)
             {
-                return _planned && Stopwatch.GetElapsedTime(_changedAt) < s_handOver;
+                return _planned && Clock.GetElapsedTime(_changedAt) < s_handOver;
             }
         }
     }
@@ -145,7 +145,7 @@ internal sealed class PrimaryRoute
             }
             Volatile.Write(ref _planned, planned);
             Volatile.Write(ref _primary, node);
-            Volatile.Write(ref _changedAt, Stopwatch.GetTimestamp());
+            Volatile.Write(ref _changedAt, Clock.GetTimestamp());
             changed = _changed;
             _changed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
@@ -175,8 +175,8 @@ internal sealed class PrimaryRoute
     public void RecordDelay(Activity? span, long start)
     {
         var changed = ChangedAt;
-        var took = Stopwatch.GetElapsedTime(start);
-        if (span is null || changed < start - (took >= s_stalled ? s_aftermath.TotalSeconds * Stopwatch.Frequency : 0))
+        var took = Clock.GetElapsedTime(start);
+        if (span is null || changed < start - (took >= s_stalled ? s_aftermath.TotalSeconds * Clock.TimestampFrequency : 0))
         {
             return;
         }

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>The number of replicas that must acknowledge a write.</summary>
@@ -8,7 +6,7 @@ namespace AspireRedis.Coordination.Connection;
 /// true if the count includes every reported replica, and each of them was seen replicating from the primary. There is then no need to ask
 /// the primary for its replicas.
 /// </param>
-/// <param name="ValidUntil">The time until which the count is valid if no report arrives, in <see cref="Stopwatch"/> ticks.</param>
+/// <param name="ValidUntil">The time until which the count is valid if no report arrives, as a timestamp of the clock.</param>
 /// <param name="Majority">The majority of the Sentinels at the time of the count.</param>
 /// <param name="Version">The version of the reports, which changes with each new report.</param>
 /// <param name="Excluded">

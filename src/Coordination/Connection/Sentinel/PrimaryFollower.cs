@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
@@ -50,7 +49,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly PromotableReplicas _promotable = new();
+    private readonly PromotableReplicas _promotable;
     private readonly SentinelRoster _roster = new();
     private ConfigurationOptions? _options;
     private PrimaryTunnel? _tunnel;
@@ -61,11 +60,12 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private long _epoch = -1;
     private long _began;
 
-    public PrimaryFollower(ILogger<PrimaryFollower> logger)
+    public PrimaryFollower(ILogger<PrimaryFollower> logger, TimeProvider clock)
     {
         ArgumentNullException.ThrowIfNull(logger);
         _logger = logger;
-        Route = new PrimaryRoute(new FailoverObserver(logger));
+        _promotable = new(clock);
+        Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
     }
 
     /// <summary>Gets the address of the current primary; null without Sentinels, or until they report one.</summary>
@@ -230,8 +230,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     private async Task WatchAsync(CancellationToken stopping)
     {
-        _began = Stopwatch.GetTimestamp();
-        using var timer = new PeriodicTimer(s_ask);
+        _began = Route.Clock.GetTimestamp();
+        using var timer = new PeriodicTimer(s_ask, Route.Clock);
         do
         {
             try
@@ -242,7 +242,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     if (!_links.TryGetValue(sentinel, out var link))
                     {
-                        link = new SentinelMonitor(_options, sentinel, _service, OnSentinelMessage);
+                        link = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
                         _links[sentinel] = link;
                         _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
                     }
@@ -260,13 +260,13 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     private async Task RemoveStaleSentinelsAsync()
     {
-        foreach (var id in _roster.Refresh([.. RecentAnswers()], Stopwatch.GetElapsedTime(_began)))
+        foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_began)))
         {
             _promotable.RemoveSentinel(id);
             _logger.LogInformation(
                 "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. It is no longer counted.", id);
         }
-        foreach (var (node, _) in _announced.Where(a => Stopwatch.GetElapsedTime(a.Value) > SentinelRoster.AbsenceTimeout).ToList())
+        foreach (var (node, _) in _announced.Where(a => Route.Clock.GetElapsedTime(a.Value) > SentinelRoster.AbsenceTimeout).ToList())
         {
             _announced.TryRemove(node, out _);
         }
@@ -307,7 +307,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 // Store the address now. The Sentinel that announced it may be unavailable at the next poll.
                 if (NodeAddress.Parse(words[2], words[3]) is { } other)
                 {
-                    _announced[other] = Stopwatch.GetTimestamp();
+                    _announced[other] = Route.Clock.GetTimestamp();
                 }
                 break;
             // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the next poll.
@@ -327,12 +327,12 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             return;
         }
-        var began = Stopwatch.GetTimestamp();
+        var began = Route.Clock.GetTimestamp();
         var probe = ProbeOf(candidate);
         await using var probeScope = probe.ConfigureAwait(false);
         try
         {
-            while (Stopwatch.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary) && !_stopping.IsCancellationRequested)
+            while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary) && !_stopping.IsCancellationRequested)
             {
                 try
                 {
@@ -346,7 +346,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     // A replica closes all connections when it is promoted. The next attempt reconnects.
                 }
-                await Task.Delay(s_promotionLook, _stopping.Token).ConfigureAwait(false);
+                await Task.Delay(s_promotionLook, Route.Clock, _stopping.Token).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)
@@ -461,14 +461,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             if (Route.Primary is null)
             {
                 // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and has outdated data.
-                return (views.Count > _options!.EndPoints.Count / 2 || Stopwatch.GetElapsedTime(_began) > s_ask)
+                return (views.Count > _options!.EndPoints.Count / 2 || Route.Clock.GetElapsedTime(_began) > s_ask)
                     && view.Epoch >= views.Max(v => v.Epoch);
             }
             if (view.Epoch > _epoch)
             {
                 return true;
             }
-            return force = Stopwatch.GetElapsedTime(Math.Max(Route.ChangedAt, _began)) > s_settled
+            return force = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _began)) > s_settled
                 && views.Count(v => v.Primary.Equals(view.Primary)) >= _roster.Majority;
         }
     }
@@ -476,7 +476,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private IEnumerable<SentinelView> RecentViews() => RecentAnswers().Select(a => a.View).DistinctBy(v => v.Id);
 
     private IEnumerable<(EndPoint At, SentinelView View)> RecentAnswers()
-        => _links.Values.Select(l => (l.Node, l.View)).Where(l => l.View is { } view && Stopwatch.GetElapsedTime(view.At) < 3 * s_ask)
+        => _links.Values.Select(l => (l.Node, l.View)).Where(l => l.View is { } view && Route.Clock.GetElapsedTime(view.At) < 3 * s_ask)
         .Select(l => (l.Node, l.View!));
 
     /// <summary>Switches to another primary.</summary>

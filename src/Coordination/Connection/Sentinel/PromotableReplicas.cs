@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 
 namespace AspireRedis.Coordination.Connection;
@@ -16,7 +15,7 @@ namespace AspireRedis.Coordination.Connection;
 /// replica, so that no write waits for it.
 /// </para>
 /// </remarks>
-internal sealed class PromotableReplicas
+internal sealed class PromotableReplicas(TimeProvider clock)
 {
     private static readonly TimeSpan s_fresh = TimeSpan.FromSeconds(5);
 
@@ -44,7 +43,7 @@ internal sealed class PromotableReplicas
                         .DistinctBy(r => (r.Name, r.IsInSync, r.IsOutOfSync))];
                 }
             }
-            _seen[key] = (replicas, Stopwatch.GetTimestamp());
+            _seen[key] = (replicas, clock.GetTimestamp());
             _version++;
         }
     }
@@ -93,7 +92,7 @@ internal sealed class PromotableReplicas
         lock (_lock)
         {
             var seen = _seen.Where(s => s.Key.Primary.Equals(primary)).Select(s => s.Value).ToList();
-            var fresh = seen.FindAll(s => Stopwatch.GetElapsedTime(s.At) < s_fresh);
+            var fresh = seen.FindAll(s => clock.GetElapsedTime(s.At) < s_fresh);
             var suffice = fresh.Count >= majority;
             // Combine the reports, because a Sentinel may not know every replica.
             var all = (suffice ? fresh : seen).SelectMany(s => s.Replicas).ToList();
@@ -104,12 +103,12 @@ internal sealed class PromotableReplicas
             return new PromotableCount(
                 counted.Count,
                 listed.TrueForAll(r => counted.Contains(r.Name) && followers.ContainsKey(r.Name)),
-                suffice && fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * Stopwatch.Frequency) : long.MaxValue,
+                suffice && fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue,
                 majority, _version, [.. all.Where(r => r.IsExcluded).Select(r => r.Name).Except(listed.Select(r => r.Name))]);
         }
     }
 
     /// <summary>Returns true if a count is still valid: no report has arrived since, and none has expired.</summary>
     public bool IsCurrent(in PromotableCount count, int majority)
-        => count.Version == Volatile.Read(ref _version) && count.Majority == majority && Stopwatch.GetTimestamp() < count.ValidUntil;
+        => count.Version == Volatile.Read(ref _version) && count.Majority == majority && clock.GetTimestamp() < count.ValidUntil;
 }

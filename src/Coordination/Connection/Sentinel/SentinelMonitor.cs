@@ -10,6 +10,7 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_reconnect = TimeSpan.FromMilliseconds(500);
 
+    private readonly TimeProvider _clock;
     private readonly string _service;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Task _listening;
@@ -17,13 +18,15 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     /// <param name="options">The credentials, the TLS settings and the tunnel.</param>
     /// <param name="node">The address of the Sentinel.</param>
     /// <param name="service">The name of the primary.</param>
+    /// <param name="clock">The clock for the time of reports.</param>
     /// <param name="onMessage">Receives the channel and the text of each message; null to receive no messages.</param>
-    public SentinelMonitor(ConfigurationOptions options, EndPoint node, string service, Action<SentinelMonitor, string, string>? onMessage)
+    public SentinelMonitor(
+        ConfigurationOptions options, EndPoint node, string service, TimeProvider clock, Action<SentinelMonitor, string, string>? onMessage)
     {
         var own = options.Clone();
         CurrentCredentials.UseForSentinel(own);
         Link = new NodeLink(node, reachedAt: null, own, s_bound);
-        _service = service;
+        (_service, _clock) = (service, clock);
         _listening = onMessage is null ? Task.CompletedTask : Background.Run(() => ListenAsync(onMessage, _stopping.Token));
     }
 
@@ -42,7 +45,7 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     {
         try
         {
-            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _stopping.Token).ConfigureAwait(false), null);
+            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _clock, _stopping.Token).ConfigureAwait(false), null);
         }
         catch (Exception e) when (_stopping.IsCancellationRequested || e.IsRedisError())
         {
@@ -80,7 +83,7 @@ internal sealed class SentinelMonitor : IAsyncDisposable
             catch (Exception) when (!stopping.IsCancellationRequested)
             {
                 // RefreshAsync reports why the Sentinel is unavailable, and its reports replace the messages that were missed.
-                await Task.Delay(s_reconnect, stopping).ConfigureAwait(false);
+                await Task.Delay(s_reconnect, _clock, stopping).ConfigureAwait(false);
             }
         }
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using StackExchange.Redis;
 
@@ -14,7 +13,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Quorum">The number of Sentinels that must consider the primary down before a failover starts.</param>
 /// <param name="Replicas">The replicas that the Sentinel does not consider down.</param>
 /// <param name="Others">All other Sentinels that this one knows, including any that it considers down.</param>
-/// <param name="At">The time of the report, in <see cref="System.Diagnostics.Stopwatch"/> ticks.</param>
+/// <param name="At">The time of the report, as a timestamp of the clock.</param>
 internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, string Flags, int Quorum,
     IReadOnlyList<SentinelReplicaView> Replicas, IReadOnlyList<(string Id, EndPoint Node)> Others, long At)
 {
@@ -29,7 +28,7 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
 
     /// <summary>Asks a Sentinel for its report.</summary>
     /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
-    public static async Task<SentinelView> ReadAsync(NodeLink sentinel, string service, CancellationToken cancellationToken)
+    public static async Task<SentinelView> ReadAsync(NodeLink sentinel, string service, TimeProvider clock, CancellationToken cancellationToken)
     {
         string? obstacle;
         try
@@ -50,7 +49,7 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         var replies = await sentinel.PipelineAsync(cancellationToken, ["SENTINEL", "MYID"], ["SENTINEL", "MASTER", service],
             ["SENTINEL", "REPLICAS", service], ["SENTINEL", "SENTINELS", service], ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service])
             .ConfigureAwait(false);
-        return Of(replies) with { Obstacle = obstacle };
+        return Of(replies, clock) with { Obstacle = obstacle };
     }
 
     /// <summary>Returns true if a Sentinel's error means that it does not monitor the primary, as in a standby region.</summary>
@@ -58,7 +57,7 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
 
     /// <summary>Parses the replies that <see cref="ReadAsync"/> receives.</summary>
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
-    public static SentinelView Of(IReadOnlyList<object?> replies)
+    public static SentinelView Of(IReadOnlyList<object?> replies, TimeProvider clock)
     {
         if (replies is not [string id, var state, object?[] ofReplicas, object?[] ofOthers, object?[] and [string host, string port]]
             || NodeAddress.Parse(host, port) is not { } primary)
@@ -67,15 +66,15 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         }
         var master = NodeFields.OfReply(state);
         var (replicas, others) = (Array.ConvertAll(ofReplicas, NodeFields.OfReply), Array.ConvertAll(ofOthers, NodeFields.OfReply));
-        return new SentinelView(id, primary, master.Number("config-epoch"), master["flags"], (int)master.Number("quorum"), Up(replicas),
-            [.. others.Where(s => s.Address is not null).Select(s => (s["runid"], s.Address!))], Stopwatch.GetTimestamp())
+        return new SentinelView(id, primary, master.Number("config-epoch"), master["flags"], (int)master.Number("quorum"), Up(replicas, clock),
+            [.. others.Where(s => s.Address is not null).Select(s => (s["runid"], s.Address!))], clock.GetTimestamp())
         {
             Listed = [.. replicas.Concat(others).Select(node => (node.Address, node["flags"]))],
             DownAfter = TimeSpan.FromMilliseconds((int)master.Number("down-after-milliseconds")),
         };
     }
 
-    private static List<SentinelReplicaView> Up(NodeFields[] replicas)
+    private static List<SentinelReplicaView> Up(NodeFields[] replicas, TimeProvider clock)
     {
         var up = new List<SentinelReplicaView>();
         foreach (var fields in replicas)
@@ -88,7 +87,7 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
             var isReplica = fields.Find("role-reported") == "slave";
             var isLinked = fields.Find("master-link-status") == "ok";
             up.Add(new(fields["name"], isReplica && isLinked, isReplica && !isLinked,
-                Stopwatch.GetTimestamp() - ((fields.FindNumber("info-refresh") ?? 0) * Stopwatch.Frequency / 1000),
+                clock.GetTimestamp() - ((fields.FindNumber("info-refresh") ?? 0) * clock.TimestampFrequency / 1000),
                 fields.FindNumber("slave-priority") == 0));
         }
         return up;

@@ -36,7 +36,7 @@ internal sealed class DeploymentReader(ConnectionChoice choice)
         var (sentinels, servers) = (new Dictionary<string, Sentinel>(StringComparer.Ordinal), new HashSet<EndPoint>());
         await VisitAsync(choice.Options.EndPoints, async node =>
         {
-            var view = await SentinelView.ReadAsync(node.Link, service, cancellationToken);
+            var view = await SentinelView.ReadAsync(node.Link, service, TimeProvider.System, cancellationToken);
             var others = view.Others.Select(other => other.Node).ToList();
             // A Sentinel can have several addresses.
             sentinels.TryAdd(view.Id,
