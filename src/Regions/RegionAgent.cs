@@ -86,7 +86,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <inheritdoc/>
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        _running ??= Background.Run(RunAsync);
+        _running ??= Background.Run(() => RunAsync(_stopping.Token));
         return Task.CompletedTask;
     }
 
@@ -112,34 +112,18 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private async Task RunAsync()
+    private Task RunAsync(CancellationToken stopping) => Loop.KeepRunningAsync(_options.Interval, _clock, async () =>
     {
-        var stopping = _stopping.Token;
-        while (!stopping.IsCancellationRequested)
+        // This lease is shorter than the region's lease. If this agent dies, another one can take over before the region's lease
+        // expires.
+        var work = await _operator.Witnesses.TryWorkAsync(
+            $"region-agent:{_options.Name}", _options.LeaseTtl * 0.4, _options.LeaseTtl, stopping).ConfigureAwait(false);
+        if (work is not null)
         {
-            try
-            {
-                // This lease is shorter than the region's lease. If this agent dies, another one can take over before the region's lease
-                // expires.
-                var work = await _operator.Witnesses.TryWorkAsync(
-                    $"region-agent:{_options.Name}", _options.LeaseTtl * 0.4, _options.LeaseTtl, stopping).ConfigureAwait(false);
-                if (work is not null)
-                {
-                    await using var workScope = work.ConfigureAwait(false);
-                    await WorkAsync(work, stopping).ConfigureAwait(false);
-                }
-            }
-            catch (Exception) when (stopping.IsCancellationRequested)
-            {
-                return;
-            }
-            catch (Exception e)
-            {
-                Report($"cannot manage the region: {e.Message}");
-                await Task.Delay(_options.Interval, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
+            await using var workScope = work.ConfigureAwait(false);
+            await WorkAsync(work, stopping).ConfigureAwait(false);
         }
-    }
+    }, e => Report($"cannot manage the region: {e.Message}"), stopping);
 
     private async Task WorkAsync(ILease work, CancellationToken stopping)
     {

@@ -188,22 +188,8 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         }
     }
 
-    private async Task WatchAsync()
-    {
-        using var timer = new PeriodicTimer(_options.Interval, _clock);
-        do
-        {
-            try
-            {
-                await LookAsync(_stopping.Token).ConfigureAwait(false);
-            }
-            catch (Exception e) when (!_stopping.IsCancellationRequested)
-            {
-                _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region);
-            }
-        }
-        while (await timer.WaitForNextTickAsync(_stopping.Token).ConfigureAwait(false));
-    }
+    private Task WatchAsync() => Loop.EveryAsync(_options.Interval, _clock, () => LookAsync(_stopping.Token),
+        e => _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region), _stopping.Token, startNow: true);
 
     private async Task LookOnceAsync()
     {

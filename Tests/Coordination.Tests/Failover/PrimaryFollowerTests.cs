@@ -4,6 +4,7 @@ using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Topology;
+using Microsoft.Extensions.Logging.Abstractions;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Failover;
@@ -170,7 +171,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis) : IClassFixture<
     [Fact]
     public async Task A_follower_is_for_one_service()
     {
-        await using var follower = new PrimaryFollower(Microsoft.Extensions.Logging.Abstractions.NullLogger<PrimaryFollower>.Instance, TimeProvider.System);
+        await using var follower = new PrimaryFollower(NullLogger<PrimaryFollower>.Instance, TimeProvider.System);
         follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
         follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));
         var plain = ConfigurationOptions.Parse("a:1");

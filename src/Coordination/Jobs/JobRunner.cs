@@ -105,7 +105,7 @@ internal sealed class JobRunner(
         using var limit = new CancellationTokenSource(job.Options.TimeLimit, clock);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, lease.LostToken, abort);
         using var ended = new CancellationTokenSource();
-        var keepAlive = Periodic.RunAsync(RecurringJobState.CheckInterval / 2, clock, async () =>
+        var keepAlive = Loop.EveryAsync(RecurringJobState.CheckInterval / 2, clock, async () =>
         {
             if (!await store.KeepAliveAsync(job, id, lease.FencingToken, ended.Token).ConfigureAwait(false))
             {

@@ -25,7 +25,8 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
             await Task.WhenAny(deployment.Connected, Task.Delay(s_clusterWait, deployment.Clock, cancellationToken)).ConfigureAwait(false);
             return;
         }
-        if (await Task.WhenAny(connecting, Task.Delay(s_startupWait, deployment.Clock, cancellationToken)).ConfigureAwait(false) != connecting)
+        var timeout = Task.Delay(s_startupWait, deployment.Clock, cancellationToken);
+        if (await Task.WhenAny(connecting, timeout).ConfigureAwait(false) != connecting)
         {
             cancellationToken.ThrowIfCancellationRequested();
             _ = connecting.ContinueWith(c => Watch(c.Result), CancellationToken.None, TaskContinuationOptions.OnlyOnRanToCompletion,

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Globalization;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -56,7 +57,7 @@ internal sealed class ServerMonitor(
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         // The connection already logs that Redis is unavailable.
-        => Periodic.RunAsync(s_interval, clock, () => RefreshAsync(stoppingToken),
+        => Loop.EveryAsync(s_interval, clock, () => RefreshAsync(stoppingToken),
             e => logger.LogDebug(e, "Could not read the state of the servers. This will be retried."), stoppingToken, startNow: true);
 
     /// <summary>Reads the state of each primary once.</summary>

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -32,28 +33,24 @@ internal sealed class ChannelHandlerService<T, THandler>(
     public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
         => InScopeAsync(handler => handler.HandleGapAsync(gap, cancellationToken));
 
-    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        for (var level = LogLevel.Warning; !stoppingToken.IsCancellationRequested; level = LogLevel.Debug)
+        var level = LogLevel.Warning;
+        return Loop.KeepRunningAsync(s_retryInterval, clock, async () =>
         {
-            try
+            var subscription = await channels.SubscribeAsync(this, stoppingToken).ConfigureAwait(false);
+            await using var disposal = subscription.ConfigureAwait(false);
+            if (!_attempted.TrySetResult())
             {
-                var subscription = await channels.SubscribeAsync(this, stoppingToken).ConfigureAwait(false);
-                await using var disposal = subscription.ConfigureAwait(false);
-                if (!_attempted.TrySetResult())
-                {
-                    await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stoppingToken).ConfigureAwait(false);
-                }
-                await Task.Delay(Timeout.Infinite, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stoppingToken).ConfigureAwait(false);
             }
-            catch (Exception e)
-            {
-                _attempted.TrySetResult();
-                logger.Log(stoppingToken.IsCancellationRequested ? LogLevel.None : level,
-                    "The handler for {MessageType} is not subscribed yet, and keeps trying: {Reason}", typeof(T).Name, e.Message);
-                await Task.Delay(s_retryInterval, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
+            await Task.Delay(Timeout.Infinite, stoppingToken).ConfigureAwait(false);
+        }, e =>
+        {
+            _attempted.TrySetResult();
+            logger.Log(level, "The handler for {MessageType} is not subscribed yet, and keeps trying: {Reason}", typeof(T).Name, e.Message);
+            level = LogLevel.Debug;
+        }, stoppingToken);
     }
 
     private async Task InScopeAsync(Func<THandler, Task> callAsync)

@@ -96,7 +96,7 @@ internal sealed class ConsumerGroup(
     }
 
     private Task AnnounceAsync(CancellationToken stopping) => _handledTypes is null ? Task.CompletedTask
-        : Periodic.RunAsync(HandledTypes.Interval, clock, () => _handledTypes.AnnounceAsync(stopping),
+        : Loop.EveryAsync(HandledTypes.Interval, clock, () => _handledTypes.AnnounceAsync(stopping),
             e => logger.LogDebug(e, "Group {Group} could not record its event types.", options.Group), stopping);
 
     private async Task ConsumeAsync(CancellationToken stopping)

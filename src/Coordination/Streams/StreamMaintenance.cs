@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
@@ -37,7 +38,7 @@ internal sealed class StreamMaintenance(
     private Task RepeatAsync(
         TimeSpan interval, Func<EventStream, StreamPart, CancellationToken, Task> workAsync, LogLevel level, CancellationToken stopping)
     {
-        return Periodic.RunAsync(interval, clock, RunAsync, e => Log(e, "the streams"), stopping);
+        return Loop.EveryAsync(interval, clock, RunAsync, e => Log(e, "the streams"), stopping);
 
         async Task RunAsync()
         {

@@ -1,5 +1,6 @@
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
@@ -48,22 +49,9 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
         }
     }
 
-    private async Task ReportAsync(CancellationToken stopping)
-    {
-        var probe = _deployment.Probe;
-        using var timer = new PeriodicTimer(s_interval);
-        while (await timer.WaitForNextTickAsync(stopping))
-        {
-            try
-            {
-                await ShowAsync(await probe.ReportAsync(stopping));
-            }
-            catch (Exception e) when (e is not OperationCanceledException)
-            {
-                logger.LogWarning(e, "The state of {Deployment} could not be updated on the dashboard.", _deployment.Name);
-            }
-        }
-    }
+    private Task ReportAsync(CancellationToken stopping)
+        => Loop.EveryAsync(s_interval, TimeProvider.System, async () => await ShowAsync(await _deployment.Probe.ReportAsync(stopping)),
+            e => logger.LogWarning(e, "The state of {Deployment} could not be updated on the dashboard.", _deployment.Name), stopping);
 
     private async Task ShowAsync(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
     {

@@ -49,7 +49,8 @@ internal sealed class ClusterReplicas(TimeProvider clock)
             // proxy. Always count such a replica, because no report would show that it is down.
             var count = followers.Keys.Count(name => listed.Contains(name) || !_everListed.Contains(name));
             return new PromotableCount(count, listed.IsSubsetOf(followers.Keys),
-                fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue, 0, _version);
+                fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue,
+                0, _version);
         }
     }
 

@@ -86,8 +86,8 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// <summary>Returns the replica with the most data if all replicas have just lost their primary; otherwise, null.</summary>
     private async Task<ClusterNodeMonitor?> FindReplicaAsync(ClusterShard shard, EndPoint primary)
     {
-        for (var began = cluster.Clock.GetTimestamp(); cluster.Clock.GetElapsedTime(began) < s_witness; await Task.Delay(s_look, cluster.Clock)
-            .ConfigureAwait(false))
+        for (var began = cluster.Clock.GetTimestamp(); cluster.Clock.GetElapsedTime(began) < s_witness;
+            await Task.Delay(s_look, cluster.Clock).ConfigureAwait(false))
         {
             var replicas = cluster.LivingReplicasOf(shard.PrimaryId);
             if (replicas.Count == 0 || !primary.Equals(shard.Route.Primary))

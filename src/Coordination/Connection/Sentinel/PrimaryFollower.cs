@@ -228,34 +228,25 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private async Task<bool> IsPrimaryAsync(NodeLink probe)
         => (await NodeRole.ReadAsync(probe, _stopping.Token).ConfigureAwait(false)).IsPrimary;
 
-    private async Task WatchAsync(CancellationToken stopping)
+    private Task WatchAsync(CancellationToken stopping)
     {
         _began = Route.Clock.GetTimestamp();
-        using var timer = new PeriodicTimer(s_ask, Route.Clock);
-        do
+        return Loop.EveryAsync(s_ask, Route.Clock, async () =>
         {
-            try
+            // Query the Sentinels in parallel, so that a frozen one does not delay the others.
+            var nodes = _options!.EndPoints.Concat(_roster.Unreachable).Concat(_announced.Keys).Union(_links.Keys);
+            await Task.WhenAll(nodes.Select(async sentinel =>
             {
-                // Query the Sentinels in parallel, so that a frozen one does not delay the others.
-                var nodes = _options!.EndPoints.Concat(_roster.Unreachable).Concat(_announced.Keys).Union(_links.Keys);
-                await Task.WhenAll(nodes.Select(async sentinel =>
+                if (!_links.TryGetValue(sentinel, out var link))
                 {
-                    if (!_links.TryGetValue(sentinel, out var link))
-                    {
-                        link = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
-                        _links[sentinel] = link;
-                        _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
-                    }
-                    await RefreshAsync(link, stopping).ConfigureAwait(false);
-                })).ConfigureAwait(false);
-                await RemoveStaleSentinelsAsync().ConfigureAwait(false);
-            }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                _logger.LogDebug(e, "Could not query the Sentinels. This will be retried.");
-            }
-        }
-        while (await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false));
+                    link = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
+                    _links[sentinel] = link;
+                    _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
+                }
+                await RefreshAsync(link, stopping).ConfigureAwait(false);
+            })).ConfigureAwait(false);
+            await RemoveStaleSentinelsAsync().ConfigureAwait(false);
+        }, e => _logger.LogDebug(e, "Could not query the Sentinels. This will be retried."), stopping, startNow: true);
     }
 
     private async Task RemoveStaleSentinelsAsync()
@@ -332,7 +323,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         await using var probeScope = probe.ConfigureAwait(false);
         try
         {
-            while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary) && !_stopping.IsCancellationRequested)
+            while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary)
+                && !_stopping.IsCancellationRequested)
             {
                 try
                 {

@@ -62,29 +62,20 @@ internal sealed class SentinelMonitor : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private async Task ListenAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
-    {
-        while (true)
+    /// <remarks>Failures are ignored. <see cref="RefreshAsync"/> reports them, and its reports replace the missed messages.</remarks>
+    private Task ListenAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
+        => Loop.KeepRunningAsync(s_reconnect, _clock, async () =>
         {
-            try
+            var stream = await Link.OpenAsync(stopping).ConfigureAwait(false);
+            await using var streamScope = stream.ConfigureAwait(false);
+            await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
+            while (true)
             {
-                var stream = await Link.OpenAsync(stopping).ConfigureAwait(false);
-                await using var streamScope = stream.ConfigureAwait(false);
-                await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
-                while (true)
+                var reply = await stream.ReadAsync(stopping).ConfigureAwait(false);
+                if (reply is object?[] and ["pmessage", _, string channel, string text])
                 {
-                    var reply = await stream.ReadAsync(stopping).ConfigureAwait(false);
-                    if (reply is object?[] and ["pmessage", _, string channel, string text])
-                    {
-                        onMessage(this, channel, text);
-                    }
+                    onMessage(this, channel, text);
                 }
             }
-            catch (Exception) when (!stopping.IsCancellationRequested)
-            {
-                // RefreshAsync reports why the Sentinel is unavailable, and its reports replace the messages that were missed.
-                await Task.Delay(s_reconnect, _clock, stopping).ConfigureAwait(false);
-            }
-        }
-    }
+        }, static _ => { }, stopping);
 }

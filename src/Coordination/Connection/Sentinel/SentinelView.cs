@@ -28,7 +28,8 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
 
     /// <summary>Asks a Sentinel for its report.</summary>
     /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
-    public static async Task<SentinelView> ReadAsync(NodeLink sentinel, string service, TimeProvider clock, CancellationToken cancellationToken)
+    public static async Task<SentinelView> ReadAsync(
+        NodeLink sentinel, string service, TimeProvider clock, CancellationToken cancellationToken)
     {
         string? obstacle;
         try

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -96,7 +97,7 @@ internal sealed record GroupContext(
     /// <param name="until">A token that ends the repetition.</param>
     /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>
     public Task RepeatAsync(string name, Func<Task> work, CancellationToken until, bool alsoInStandby = false)
-        => Periodic.RunAsync(Options.MinIdle / 3, Clock, async () =>
+        => Loop.EveryAsync(Options.MinIdle / 3, Clock, async () =>
         {
             if (!alsoInStandby)
             {

@@ -127,48 +127,36 @@ internal sealed class PartitionedConsumer(
     {
         var tag = stream.Layout.Tags[number];
         var tags = StreamMetrics.Tags(StreamPart.Whole(stream.Name), options.Group);
-        while (!end.IsCancellationRequested)
+        await Loop.KeepRunningAsync(s_pause, clock, async () =>
         {
+            var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(stream.Name, options.Group, tag), _lease, end)
+                .ConfigureAwait(false);
+            await using var leaseScope = lease.ConfigureAwait(false);
+            failures.Clear(stream.Parts[number], Acquiring);
+            var fence = new PartitionFence(StreamKeys.FenceOf(stream.Parts[number].Key, options.Group), lease);
+            var losing = lease.LostToken.Register(fence.Lose);
+            await using var losingScope = losing.ConfigureAwait(false);
+            using var stopping = CancellationTokenSource.CreateLinkedTokenSource(end, fence.Lost);
+            logger.LogInformation("Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, stream.Name);
+            StreamMetrics.Partitions.Add(1, tags);
             try
             {
-                var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(stream.Name, options.Group, tag), _lease, end)
-                    .ConfigureAwait(false);
-                await using var leaseScope = lease.ConfigureAwait(false);
-                failures.Clear(stream.Parts[number], Acquiring);
-                var fence = new PartitionFence(StreamKeys.FenceOf(stream.Parts[number].Key, options.Group), lease);
-                var losing = lease.LostToken.Register(fence.Lose);
-                await using var losingScope = losing.ConfigureAwait(false);
-                using var stopping = CancellationTokenSource.CreateLinkedTokenSource(end, fence.Lost);
-                logger.LogInformation("Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, stream.Name);
-                StreamMetrics.Partitions.Add(1, tags);
-                try
-                {
-                    await consumeAsync(number, fence, stopping.Token).ConfigureAwait(false);
-                }
-                finally
-                {
-                    StreamMetrics.Partitions.Add(-1, tags);
-                }
-                if (fence.Lost.IsCancellationRequested)
-                {
-                    logger.LogWarning("Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, stream.Name);
-                }
-                if (fence.WasRefused)
-                {
-                    // Another instance has a higher fencing token, although this one held the lease. Wait before the next attempt.
-                    await Task.Delay(s_pause, clock, end).ConfigureAwait(false);
-                }
+                await consumeAsync(number, fence, stopping.Token).ConfigureAwait(false);
             }
-            catch (OperationCanceledException) when (end.IsCancellationRequested)
+            finally
             {
-                break;
+                StreamMetrics.Partitions.Add(-1, tags);
             }
-            catch (Exception e)
+            if (fence.Lost.IsCancellationRequested)
             {
-                failures.Report(stream.Parts[number], Acquiring, e);
-                await Task.Delay(s_pause, clock, end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                logger.LogWarning("Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, stream.Name);
             }
-        }
+            if (fence.WasRefused)
+            {
+                // Another instance has a higher fencing token, although this one held the lease. Wait before the next attempt.
+                await Task.Delay(s_pause, clock, end).ConfigureAwait(false);
+            }
+        }, e => failures.Report(stream.Parts[number], Acquiring, e), end).ConfigureAwait(false);
         failures.Clear(stream.Parts[number], Acquiring);
     }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -28,29 +29,13 @@ internal sealed class WakeUps(GroupContext group)
 
     public void Wake(string message) => _waiting.GetValueOrDefault(message)?.TrySetResult();
 
-    public async Task RunAsync(CancellationToken stopping)
-    {
-        while (!stopping.IsCancellationRequested)
-        {
-            try
-            {
-                await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                await ListenAsync(group.Primary.Connection, stopping).ConfigureAwait(false);
-            }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                group.Report(Work, e);
-                await Task.Delay(s_retryPause, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-            catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
-            {
-                group.Logger.LogTrace(e, "Group {Group} of {Stream} no longer listens for messages.", group.Options.Group, group.Stream);
-            }
-        }
-    }
+    public Task RunAsync(CancellationToken stopping)
+        => Loop.KeepRunningAsync(s_retryPause, group.Clock, () => ListenAsync(stopping), e => group.Report(Work, e), stopping);
 
-    private async Task ListenAsync(IConnectionMultiplexer connection, CancellationToken stopping)
+    private async Task ListenAsync(CancellationToken stopping)
     {
+        await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        var connection = group.Primary.Connection;
         using var watch = new SubscriptionWatch(connection, WakeAll, group.Logger);
         try
         {
