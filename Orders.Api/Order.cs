@@ -45,7 +45,8 @@ internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
 
 /// <summary>
 /// An order, and the state machine of its life. To add a property, add it here, to <see cref="OrderView"/> and to
-/// <see cref="Placing.PlaceOrderRequest"/>, and pass it on in <see cref="Placing.OrderPlacement"/>.
+/// <see cref="Placing.PlaceOrderRequest"/>, and pass it on in <see cref="Placing.OrderPlacement"/>. If it is personal data, clear
+/// it in <see cref="OrderStore.EraseAsync"/>.
 /// </summary>
 /// <param name="OrderId">The order id. It cannot be guessed, because anyone who knows it may read the order.</param>
 /// <param name="UserId">

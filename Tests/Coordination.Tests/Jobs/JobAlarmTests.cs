@@ -40,7 +40,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
         {
             Work = (_, _) => Volatile.Read(ref isDown) ? throw new RedisUnavailableException(new IOException()) : Task.CompletedTask,
         };
-        var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.MaxDelay) = (TimeSpan.Zero, TimeSpan.FromDays(1)));
+        var instance = await scene.StartAsync(Daily, job => (job.RetryDelay, job.OverdueAfter) = (TimeSpan.Zero, TimeSpan.FromDays(1)));
 
         await scene.AdvanceUntilAsync(instance.IsDegradedAsync, "the health is degraded");
 

@@ -88,7 +88,7 @@ public sealed class OccurrenceModelTests
             if (waiting.Count > 0)
             {
                 var count = missed == MissedOccurrences.RunAll ? waiting.Count
-                    : missed == MissedOccurrences.Skip && now - waiting[^1] > options.MaxDelay ? 0 : 1;
+                    : missed == MissedOccurrences.Skip && now - waiting[^1] > options.OverdueAfter ? 0 : 1;
                 expected.AddRange(waiting.TakeLast(count));
                 expectedSkips.AddRange(waiting.SkipLast(count).Take(1));
                 waiting.Clear();

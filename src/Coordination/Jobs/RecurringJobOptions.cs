@@ -15,7 +15,7 @@ public sealed class RecurringJobOptions
     /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and the health check reports
     /// Degraded. With <see cref="MissedOccurrences.Skip"/>, the late occurrence is skipped. Default 1 minute, at least 1 s.
     /// </summary>
-    public TimeSpan MaxDelay { get; set; } = TimeSpan.FromMinutes(1);
+    public TimeSpan OverdueAfter { get; set; } = TimeSpan.FromMinutes(1);
 
     /// <summary>
     /// Gets or sets the maximum number of attempts for an occurrence. An attempt fails if the job throws or exceeds its time limit. A run
@@ -59,7 +59,7 @@ public sealed class RecurringJobOptions
         ArgumentOutOfRangeException.ThrowIfLessThan(MaxAttempts, 1);
         OptionRange.CheckDefined<MissedOccurrences>(Missed);
         OptionRange.Check(MaxConcurrency, 1, 1000);
-        OptionRange.CheckTime(MaxDelay, TimeSpan.FromSeconds(1));
+        OptionRange.CheckTime(OverdueAfter, TimeSpan.FromSeconds(1));
         OptionRange.CheckTime(RetryDelay, TimeSpan.Zero);
         OptionRange.CheckTime(ShutdownTimeout, TimeSpan.Zero);
         if (TimeLimit != Timeout.InfiniteTimeSpan)
@@ -82,6 +82,6 @@ public enum MissedOccurrences
     /// <summary>All missed occurrences run, in order.</summary>
     RunAll,
 
-    /// <summary>The latest missed occurrence runs only if it is at most <see cref="RecurringJobOptions.MaxDelay"/> late.</summary>
+    /// <summary>The latest missed occurrence runs only if it is at most <see cref="RecurringJobOptions.OverdueAfter"/> late.</summary>
     Skip,
 }

@@ -56,12 +56,13 @@ internal sealed class RecurringJobState
     public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
 
     /// <summary>Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.</summary>
+    /// <remarks><see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.</remarks>
     public DateTimeOffset? DueAt(DateTimeOffset now) => Open is null ? RequestedAt ?? NextRun() : Open.RetryAt ?? now + CheckInterval;
 
     /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
     public DateTimeOffset? AlarmAt(RecurringJobOptions options)
         => (HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions ? DateTimeOffset.UnixEpoch
-            : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.MaxDelay;
+            : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.OverdueAfter;
 
     public RecurringJobStatus ToStatus() => new(Name, Argument, Cron, TimeZone, IsPaused, NextRun(),
         Open is { Token: not 0 } ? [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History] : History);
@@ -145,7 +146,7 @@ internal sealed class RecurringJobState
             return null;
         }
         var occurrence = options.Missed == MissedOccurrences.RunAll ? next : Schedule().Latest(HandledUntil, now) ?? next;
-        var isTooLate = options.Missed == MissedOccurrences.Skip && now - occurrence > options.MaxDelay;
+        var isTooLate = options.Missed == MissedOccurrences.Skip && now - occurrence > options.OverdueAfter;
         SkipUntil(isTooLate ? occurrence : occurrence.AddSeconds(-1), now, "they did not start in time");
         HandledUntil = occurrence;
         return isTooLate ? null : new() { Occurrence = occurrence };

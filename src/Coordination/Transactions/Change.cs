@@ -2,7 +2,12 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Something that a commit does. To add a kind, handle it in each <see cref="IStorage"/> and in <c>commit.lua</c>.</summary>
+/// <summary>Something that a commit does.</summary>
+/// <remarks>
+/// Handle a new kind in <c>RedisStorage.Add</c> and <c>MemoryStorage.Apply</c>. <c>commit.lua</c> passes any Redis command on; if the
+/// command needs a certain type of key, add it to <c>types</c> there. All writes take effect before the other changes. Only a
+/// <see cref="Write"/> is visible to later reads and respects a record's lock, so an operation on a record must write the whole record.
+/// </remarks>
 /// <param name="Key">The key that the change concerns.</param>
 internal abstract record Change(string Key)
 {

@@ -182,6 +182,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add("acknowledge", handled.Stream, StreamKeys.NameOf(handled.Group, handled.Epoch), handled.EntryId,
                     acknowledge.IsDurable ? "" : handled.EventId);
                 break;
+            default:
+                throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
         }
     }
 
