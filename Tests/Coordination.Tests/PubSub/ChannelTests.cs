@@ -73,12 +73,25 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
         }
         await Eventually.TrueAsync(() => telemetry.With("dropped").Count >= 7, "seven messages are dropped");
         gate.SetResult();
-        await Eventually.TrueAsync(() => listener.Gaps.Contains(new ChannelGap(ChannelGapReason.Overflow, 7)), "the gap is reported");
+        await Eventually.TrueAsync(() => listener.Gaps.Sum(gap => gap.Dropped) == 7, "the gap is reported");
         await topic.SendAsync(new Said("11", 11));
 
         await Eventually.TrueAsync(() => listener.Texts.Contains("11"), "new messages are received");
         Assert.Equal(["0", "1", "2", "3", "11"], listener.Texts);
-        Assert.Equal(new ChannelGap(ChannelGapReason.Overflow, 7), listener.Heard[^2]);
+        // A new connection may report late that it is complete, which adds a gap of the other kind at any place.
+        var heard = listener.Heard.Where(item => item is not ChannelGap { Reason: ChannelGapReason.Interrupted }).ToList();
+        Assert.All(heard[4..^1], item => Assert.IsType<ChannelGap>(item));
+        Assert.Equal(7, heard[4..^1].Sum(gap => ((ChannelGap)gap).Dropped));
+    }
+
+    [Fact]
+    public void A_gap_does_not_take_the_place_of_a_message()
+    {
+        var buffer = new ChannelBuffer(capacity: 1);
+        buffer.AddGap(ChannelGapReason.Interrupted, 0);
+
+        Assert.True(buffer.Add("first"));
+        Assert.False(buffer.Add("second"));
     }
 
     [Fact]
