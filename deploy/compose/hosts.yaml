@@ -47,6 +47,7 @@ services:
     <<: *host
     ports: !reset []
     environment:
+      METRICS_ADDRESS: ${HOST}
       INVENTORY: ${HOST_1}:8081 ${HOST_2}:8081 ${HOST_3}:8081
       ORDERS: ${HOST_1}:8080 ${HOST_2}:8080 ${HOST_3}:8080
       NOTIFICATIONS: ${HOST_1}:8082 ${HOST_2}:8082 ${HOST_3}:8082

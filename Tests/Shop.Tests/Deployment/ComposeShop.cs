@@ -78,10 +78,13 @@ internal sealed class ComposeShop : IAsyncDisposable
         await (s_images ??= RunAsync($"cd '{Repository.Root}'\n{Readme("dotnet publish")}"));
         await InstallAsync(settings);
         await RunAsync("docker compose up -d");
-        _http.DefaultRequestHeaders.Authorization = new("Bearer", await RunAsync("cat secrets/operator-key"));
+        await ReadOperatorKeyAsync();
         await Eventually.HoldsAsync(() => _http.PutProductAsync("chair", 100_000), "the shop is available", Bound);
         await OrderAsync(10);
     }
+
+    public async Task ReadOperatorKeyAsync()
+        => _http.DefaultRequestHeaders.Authorization = new("Bearer", await RunAsync("cat secrets/operator-key"));
 
     /// <summary>Runs a Bash script in the deployment's folder, and returns its output. The test fails if the script does.</summary>
     public async Task<string> RunAsync(string script)

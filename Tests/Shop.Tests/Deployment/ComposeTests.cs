@@ -100,6 +100,73 @@ public sealed class ComposeTests : IAsyncLifetime
     }
 
     [ComposeFact]
+    public async Task Stale_replica_that_the_Sentinels_promote_does_not_wipe_the_others()
+    {
+        await _shop.StartAsync();
+        await _shop.RunAsync("docker network disconnect $COMPOSE_PROJECT_NAME'_redis' $(docker compose ps -q redis-3)");
+        await _shop.OrderAsync(10);
+
+        await _shop.RunAsync("""
+            docker compose kill redis-1 redis-2 && docker compose start redis-1 redis-2
+            subnet=$(sed -n 's/^SUBNET=//p' .env | tail -n 1)
+            docker network connect --ip $subnet.13 $COMPOSE_PROJECT_NAME'_redis' $(docker compose ps -q redis-3)
+            """);
+
+        await _shop.AssertFailoverWorksAsync();
+    }
+
+    [ComposeFact]
+    public async Task Replica_that_died_during_its_promotion_does_not_lead_after_a_reboot()
+    {
+        await _shop.StartAsync();
+        // The replica starts a new term, as it would if a Sentinel had promoted it. The old primary then remains the primary.
+        await _shop.RunAsync("cli redis-3 replicaof no one");
+        await _shop.UntilAsync("cli redis-3 get redis:position | grep '13$' && docker compose kill redis-3");
+        await _shop.OrderAsync(10);
+
+        await _shop.RunAsync("docker compose stop && docker compose up -d");
+
+        await _shop.AssertNoOrderIsLostAsync();
+    }
+
+    [ComposeFact]
+    public async Task Promotion_does_not_give_up_a_server_that_is_loading_its_data()
+    {
+        await _shop.StartAsync();
+        await _shop.RunAsync("docker compose stop redis-2");
+        await _shop.OrderAsync(10);
+        await _shop.RunAsync($"""
+            cli redis-1 eval "for i = 1, 3e6 do redis.call('set', 'ballast', i) end" 0
+            cli redis-1 wait 1 60000
+            docker compose kill {Servers}
+            """);
+
+        await _shop.RunAsync("docker compose start redis-2 redis-3 && ./shop promote && docker compose up -d");
+
+        await _shop.AssertNoOrderIsLostAsync();
+    }
+
+    [ComposeFact]
+    public async Task Interrupted_rotation_empty_Sentinel_file_and_repeated_restore_do_no_harm()
+    {
+        await _shop.StartAsync();
+
+        await _shop.RunAsync($"""
+            docker compose run --rm -T secrets sh /shop/node secrets create
+            ./shop passwords switch && sleep 10 && ./shop passwords finish || exit 1
+            for name in {Servers} {Sentinels}; do cli $name ping | grep -x PONG; done
+            flock . bash -c '! ./shop rotate'
+            docker compose stop sentinel-3 && docker compose run --rm -T --no-deps sentinel-3 sh -c ': >sentinel.conf' || exit 1
+            docker compose up -d --wait sentinel-3
+            file=$(./shop backup) && cli redis-1 set precious 1 && echo BACKUP_DIR=/missing >>.env || exit 1
+            ./shop restore $file && ./shop restore $file && docker compose exec -T redis-1 grep -r precious /data/replaced
+            """);
+
+        await _shop.ReadOperatorKeyAsync();
+        await _shop.AssertNoOrderIsLostAsync();
+    }
+
+    [ComposeFact]
     public async Task Servers_wait_for_a_missing_one_until_the_operator_promotes_the_newest()
     {
         await _shop.StartAsync();
@@ -187,8 +254,9 @@ public sealed class ComposeTests : IAsyncLifetime
         await _shop.RunAsync("""
             time=$(date -d '1 second' +%s) && sleep 3 && cli redis-1 set later 1
             folder=$(sed -n 's/^BACKUP_DIR=//p' .env | tail -n 1)
-            touch $folder/shop-2020-01-{01..20}T{00..02}-{00,30}-00Z.tar.gz $folder/other
-            file=$(./shop backup) && [ $(ls $folder | wc -l) = 34 ] && [ -e $folder/other ] && ./shop restore $file @$time || exit 1
+            other=$folder/shop-2020-01-01T00-00-00Z.1.tar.gz
+            touch $other $folder/shop-2020-01-{01..20}T{00..02}-{00,30}-00Z.$(cli redis-1 hget redis:terms first).tar.gz
+            file=$(./shop backup) && [ $(ls $folder | wc -l) = 34 ] && [ -e $other ] && ./shop restore $file @$time || exit 1
             echo BACKUP_DIR=$(docker info --format '{{.DockerRootDir}}') >>.env && ! ./shop backup
             """);
 
@@ -256,6 +324,10 @@ public sealed class ComposeTests : IAsyncLifetime
         await _shop.RunAsync("docker compose exec -T prometheus promtool test rules /shop/alerts.test.yaml");
         await FiringAsync("RedisBackupOld");
         await _shop.RunAsync("./shop backup");
+        await FiringAsync("");
+        await _shop.RunAsync("docker compose kill proxy");
+        await FiringAsync("ShopServiceMissing");
+        await _shop.RunAsync("docker compose start proxy");
         await FiringAsync("");
 
         await _shop.RunAsync($"""

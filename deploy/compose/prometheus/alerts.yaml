@@ -78,7 +78,7 @@ groups:
           runbook: docs/runbooks.md#dead-letters
 
       - alert: ShopServiceMissing
-        expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker"}) == 0
+        expr: max by (job) (up{job=~"orders-api|inventory-api|notifications-worker|proxy"}) == 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -13,6 +13,8 @@ scrape_configs:
   - job_name: notifications-worker
     authorization: *operator
     static_configs: [{targets: ["notifications:8080"]}]
+  - job_name: proxy
+    static_configs: [{targets: ["proxy:8083"]}]
 
 # Without an Alertmanager, alerts only appear at http://localhost:9090/alerts.
 #alerting:

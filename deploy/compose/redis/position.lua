@@ -4,9 +4,12 @@
 --
 -- KEYS[1]  the key that stores the position, as "TERM MILLISECONDS PRIMARY". The term increases whenever the primary changes.
 --          Data is newer if it has a higher term, or the same term and a later time.
+-- KEYS[2]  a hash with the last time of each term at which a replica was in sync. Only then can the shop have acknowledged a write.
+--          The field 'first' identifies the data set, and 'promoted' is the last term that an operator has started; see covers.lua.
 -- ARGV[1]  the address of this server
--- ARGV[2]  optional: start a new term even if this server was also the previous primary
-if not redis.call('INFO', 'replication'):find('role:master', 1, true) then
+-- ARGV[2]  optional: start a new term even if this server was also the previous primary. 'promoted' if an operator has decided this.
+local replication = redis.call('INFO', 'replication')
+if not replication:find('role:master', 1, true) then
     return
 end
 local term, time, primary = (redis.call('GET', KEYS[1]) or '0 0 none'):match('(%d+) (%d+) (.+)')
@@ -18,4 +21,8 @@ if primary ~= ARGV[1] or ARGV[2] then
 end
 -- If the memory is full, Redis accepts SET only from a script that has already written something.
 redis.call('DEL', KEYS[1])
-redis.call('SET', KEYS[1], string.format('%d %d %s', term, math.max(time + 1, now), ARGV[1]))
+term, time = string.format('%d', term), string.format('%d', math.max(time + 1, now))
+redis.call('SET', KEYS[1], term .. ' ' .. time .. ' ' .. ARGV[1])
+redis.call('HSETNX', KEYS[2], 'first', term)
+if ARGV[2] == 'promoted' then redis.call('HSET', KEYS[2], 'promoted', term) end
+if replication:find('state=online,offset=[1-9]%d*,lag=[01]%s') then redis.call('HSET', KEYS[2], term, time) end
