@@ -30,8 +30,7 @@ internal sealed class Deployment : IAsyncDisposable
 
     public static async Task<Deployment> StartAsync()
     {
-        var redis = await LocalRedis.StartAsync(RedisTopology.Create(), Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        var redis = await LocalRedis.StartAsync(RedisTopology.Create());
         var options = ConfigurationOptions.Parse(redis.Topology.ConnectionString);
         options.ClientName = "benchmark";
         var client = await RedisDeployment.ConnectAsync(options);

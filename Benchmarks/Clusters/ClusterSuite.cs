@@ -36,11 +36,9 @@ internal sealed class ClusterSuite : ISuite
     {
         var rounds = quick ? 3 : 7;
         var single = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var server = await LocalRedis.StartAsync(single, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var server = await LocalRedis.StartAsync(single);
         var topology = RedisClusterTopology.Create(new RedisClusterOptions { Persistence = RedisPersistence.None });
-        await using var cluster = await LocalCluster.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var cluster = await LocalCluster.StartAsync(topology);
         await using var one = await RedisDeployment.ConnectAsync(single.ConnectionString);
         await using var many = await RedisDeployment.ConnectAsync(topology.ConnectionString);
         await using var writer = new DurableWriter(many, Microsoft.Extensions.Options.Options.Create(new DurableWriterOptions()));
@@ -201,7 +199,7 @@ internal sealed class ClusterSuite : ISuite
         await load.StopAsync();
         await beside.StopAsync();
         await healAsync(primary);
-        await cluster.WaitUntilWholeAsync();
+        await cluster.WaitUntilCompleteAsync();
         others.Add(beside.Samples.Max(s => s.Milliseconds));
         var (blackout, excess) = (Stopwatch.GetElapsedTime(lost, first.Ended).TotalMilliseconds,
             Stopwatch.GetElapsedTime(accepts, first.Ended).TotalMilliseconds);
@@ -243,7 +241,7 @@ internal sealed class ClusterSuite : ISuite
             await new ClusterSwitchover(options, NullLogger<ClusterSwitchover>.Instance).RunAsync(key);
             await Task.Delay(s_calm);
             await load.StopAsync();
-            await cluster.WaitUntilWholeAsync();
+            await cluster.WaitUntilCompleteAsync();
             longest = Math.Max(longest, load.Samples.Max(s => s.Milliseconds));
             failed += load.Samples.Count(s => s.Failed);
             Console.WriteLine($"  switchover: longest write {load.Samples.Max(s => s.Milliseconds):0} ms, {load.Samples.Count(s => s.Failed)} failed");

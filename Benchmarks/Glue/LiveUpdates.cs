@@ -22,20 +22,14 @@ internal static class LiveUpdates
 
     public static async Task<IReadOnlyList<Measurement>> RunAsync(bool quick)
     {
-        var redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop()),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
-        await using var _ = redis;
-        var mails = Directory.CreateTempSubdirectory("aspire-redis-mail-").FullName;
-        var url = ShopServices.NewUrl();
-        var environment = ShopServices.Environment(redis.Topology.ConnectionString, [url], [url], mails);
-        ShopServices.RunAsDeployed(environment);
+        await using var redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop()));
+        await using var shop = new LocalShop(redis.ConnectionString);
+        ShopServices.RunAsDeployed(shop.Settings);
         // All browsers share one IP address, and each address is limited to less than a tenth of this setting.
-        environment["Live__MaxStreams"] = "20000";
-        await using var inventory = ServiceProcess.StartDotNet(BuiltProject.Path(ShopServices.InventoryApi),
-            ShopServices.OfInstance(environment, ShopServices.InventoryApi, url));
-        await inventory.WaitHealthyAsync(new Uri($"{url}/health"));
+        shop.Settings["Live__MaxStreams"] = "20000";
+        await shop.Inventory[0].StartAsync();
         using var http = ShopKeys.NewClient(
-            new Uri(url), Timeout.InfiniteTimeSpan, new SocketsHttpHandler { MaxConnectionsPerServer = 2 * Browsers });
+            shop.Inventory[0].Address, Timeout.InfiniteTimeSpan, new SocketsHttpHandler { MaxConnectionsPerServer = 2 * Browsers });
         await http.PutProductAsync(Sku, stock: 0);
 
         var browsers = new List<Browser>();
@@ -88,7 +82,6 @@ internal static class LiveUpdates
         {
             await browser.DisposeAsync();
         }
-        Directory.Delete(mails, recursive: true);
         return
         [
             new("sse.fanout.p50.ms", Statistics.Median(times), "ms", ""),

@@ -15,8 +15,7 @@ internal sealed class LocksSuite : ISuite
         var round = TimeSpan.FromSeconds(quick ? 0.5 : 2);
         var window = TimeSpan.FromSeconds(quick ? 5 : 20);
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         List<Measurement> measurements =
         [
             .. await UncontendedLeases.RunAsync(topology.ConnectionString, 1, round),

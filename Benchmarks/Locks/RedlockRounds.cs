@@ -23,8 +23,7 @@ internal static class RedlockRounds
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = Nodes,
             Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         var connections = await Task.WhenAll(topology.LockNodeConnectionStrings.Select(ConnectAsync));
         var databases = connections.Select(c => c.GetDatabase()).ToArray();
         // Lets the new nodes vote immediately, because they have not granted any leases that they could have lost.

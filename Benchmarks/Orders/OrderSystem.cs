@@ -19,22 +19,19 @@ internal sealed class OrderSystem : IAsyncDisposable
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
 
-    private readonly IAsyncDisposable _redis;
+    private readonly LocalDeployment _redis;
     private readonly ConnectionMultiplexer _connection;
-    private readonly Dictionary<string, string?> _environment;
-    private readonly List<ServiceProcess> _services = [];
+    private readonly LocalShop _shop;
     private readonly List<System.Diagnostics.Process> _beside = [];
     private readonly MailFolder _mails = new();
-    private readonly string _inventory = ShopServices.NewUrl();
-    private readonly string _orders = ShopServices.NewUrl();
     private readonly string _telemetry = ShopServices.NewUrl();
     private int _unsettled;
 
-    private OrderSystem(IAsyncDisposable redis, string connectionString, IEnumerable<RedisNode> servers, ConnectionMultiplexer connection,
-        int partitions)
+    private OrderSystem(LocalDeployment redis, ConnectionMultiplexer connection, int partitions)
     {
         (_redis, _connection) = (redis, connection);
-        (Partitions, Ours) = (new ShopPartitions(partitions), new Uri($"{_orders}/orders"));
+        _shop = new LocalShop(redis.ConnectionString, new() { MailDirectory = _mails.Outbox });
+        (Partitions, Ours) = (new ShopPartitions(partitions), new Uri(_shop.Orders[0].Address, "/orders"));
         Region = new RegionOptions
         {
             Name = "home",
@@ -43,19 +40,18 @@ internal sealed class OrderSystem : IAsyncDisposable
                 new RegionDefinition
                 {
                     Name = "home",
-                    ConnectionString = connectionString,
-                    Servers = string.Join(',', servers.Select(s => s.Address)),
+                    ConnectionString = redis.ConnectionString,
+                    Servers = string.Join(',', redis.Nodes.Where(n => n.Role != RedisRole.Sentinel).Select(n => n.Address)),
                 },
             },
         };
-        _environment = ShopServices.Environment(connectionString, [_orders], [_inventory], _mails.Outbox);
-        _environment["Redis__Durability"] = "Replica";
-        _environment["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
+        _shop.Settings["Redis__Durability"] = "Replica";
+        _shop.Settings["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
         // No machine reaches this limit, so no order is refused.
-        _environment["RateLimits__orders__TokenLimit"] = _environment["RateLimits__orders__TokensPerPeriod"] = "1000000";
+        _shop.Settings["RateLimits__orders__TokenLimit"] = _shop.Settings["RateLimits__orders__TokensPerPeriod"] = "1000000";
         // There is no load balancer that needs time to notice a shutdown.
-        _environment["Drain__For"] = "00:00:00";
-        ShopServices.RunAsDeployed(_environment);
+        _shop.Settings["Drain__For"] = "00:00:00";
+        ShopServices.RunAsDeployed(_shop.Settings);
         Customers = new HttpClient(new SocketsHttpHandler { MaxConnectionsPerServer = 256 });
     }
 
@@ -84,28 +80,20 @@ internal sealed class OrderSystem : IAsyncDisposable
     /// <param name="suite">The suite that runs the services for comparison, or null to leave them out.</param>
     /// <param name="partitions">The number of partitions of the shop's keys.</param>
     public static async Task<OrderSystem> StartAsync(ISuite? suite, int partitions)
-    {
-        var redis = await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop()),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
-        var primary = redis.Topology.ConnectionStringOf(await redis.CurrentPrimaryAsync());
-        var system = new OrderSystem(redis, redis.Topology.ConnectionString, redis.Topology.Servers,
-            await ConnectionMultiplexer.ConnectAsync(primary + ",allowAdmin=true"), partitions);
-        if (suite is not null)
-        {
-            await system.StartBesideAsync(suite, primary);
-        }
-        await system.StartServicesAsync();
-        return system;
-    }
+        => await StartAsync(await LocalRedis.StartAsync(RedisTopology.Create(new RedisTopologyOptions().ForShop())), suite, partitions);
 
     /// <summary>Starts the services on a cluster.</summary>
-    public static async Task<OrderSystem> StartOnClusterAsync(int partitions)
+    public static async Task<OrderSystem> StartOnClusterAsync(int partitions) => await StartAsync(
+        await LocalCluster.StartAsync(RedisClusterTopology.Create(new RedisClusterOptions().ForShop())), suite: null, partitions);
+
+    private static async Task<OrderSystem> StartAsync(LocalDeployment redis, ISuite? suite, int partitions)
     {
-        var topology = RedisClusterTopology.Create(new RedisClusterOptions().ForShop());
-        var redis = await LocalCluster.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
-        var system = new OrderSystem(redis, topology.ConnectionString, topology.Nodes,
-            await ConnectionMultiplexer.ConnectAsync(topology.PlainConnectionString + ",allowAdmin=true"), partitions);
+        var direct = await redis.DirectConnectionStringAsync();
+        var system = new OrderSystem(redis, await ConnectionMultiplexer.ConnectAsync(direct + ",allowAdmin=true"), partitions);
+        if (suite is not null)
+        {
+            await system.StartBesideAsync(suite, direct);
+        }
         await system.StartServicesAsync();
         return system;
     }
@@ -136,28 +124,17 @@ internal sealed class OrderSystem : IAsyncDisposable
         foreach (var (name, value) in ((string, string)[])[("Name", Region.Name), ("Regions__0__Name", home.Name),
             ("Regions__0__ConnectionString", home.ConnectionString), ("Regions__0__Servers", home.Servers)])
         {
-            _environment[$"Regions__{name}"] = inRegion ? value : null;
+            _shop.Settings[$"Regions__{name}"] = inRegion ? value : null;
         }
         if (inRegion)
         {
             await Database.StringSetAsync("redis:region:last", $"{home.Name} 1 0");
             await Database.StringSetAsync("redis:region", $"{home.Name} 1", TimeSpan.FromHours(1));
         }
-        _environment["OTEL_EXPORTER_OTLP_ENDPOINT"] = telemetry ? _telemetry : null;
-        _environment["OTEL_EXPORTER_OTLP_PROTOCOL"] = telemetry ? "http/protobuf" : null;
-        foreach (var service in _services)
-        {
-            await service.StopAsync();
-            await service.DisposeAsync();
-        }
-        _services.Clear();
-        foreach (var (project, url) in ((string, string)[])[(ShopServices.InventoryApi, _inventory), (ShopServices.OrdersApi, _orders),
-            (ShopServices.NotificationsWorker, ShopServices.NewUrl())])
-        {
-            var service = ServiceProcess.StartDotNet(BuiltProject.Path(project), ShopServices.OfInstance(_environment, project, url));
-            _services.Add(service);
-            await service.WaitHealthyAsync(new Uri($"{url}/health"));
-        }
+        _shop.Settings["OTEL_EXPORTER_OTLP_ENDPOINT"] = telemetry ? _telemetry : null;
+        _shop.Settings["OTEL_EXPORTER_OTLP_PROTOCOL"] = telemetry ? "http/protobuf" : null;
+        await Task.WhenAll(_shop.Services.Select(service => service.StopAsync()));
+        await _shop.StartAsync();
     }
 
     /// <summary>Stores products that never sell out. Writes them directly to Redis, which is faster than requests.</summary>
@@ -206,18 +183,15 @@ internal sealed class OrderSystem : IAsyncDisposable
     }
 
     /// <summary>Returns the processor time of each service so far, in seconds.</summary>
-    public IReadOnlyList<(string Name, double Seconds)> ServiceCosts() => [.. _services.Select(service =>
+    public IReadOnlyList<(string Name, double Seconds)> ServiceCosts() => [.. _shop.Services.Select(service =>
     {
-        using var process = System.Diagnostics.Process.GetProcessById(service.ProcessId);
-        return (service.Name, process.TotalProcessorTime.TotalSeconds);
+        using var process = System.Diagnostics.Process.GetProcessById(service.ProcessId!.Value);
+        return (service.Project, process.TotalProcessorTime.TotalSeconds);
     })];
 
     public async ValueTask DisposeAsync()
     {
-        foreach (var service in _services)
-        {
-            await service.DisposeAsync();
-        }
+        await _shop.DisposeAsync();
         foreach (var floor in _beside)
         {
             floor.Kill();

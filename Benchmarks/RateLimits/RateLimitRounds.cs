@@ -14,8 +14,7 @@ internal static class RateLimitRounds
         var round = TimeSpan.FromSeconds(quick ? 0.5 : 2);
         var length = TimeSpan.FromSeconds(quick ? 5 : 20);
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         List<Measurement> measurements = [];
         foreach (var concurrency in new[] { 1, 50 })
         {

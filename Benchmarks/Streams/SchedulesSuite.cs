@@ -22,8 +22,7 @@ internal sealed class SchedulesSuite : ISuite
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         await using var client = await StreamClient.ConnectAsync(topology.ConnectionString);
         var events = quick ? 100_000 : 1_000_000;
         var ours = await FillAsync(client, events, n => ScheduleAsync(client, n));

@@ -15,8 +15,7 @@ internal sealed class StreamsSuite : ISuite
     public async Task<SuiteResult> RunAsync(bool quick)
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         var window = TimeSpan.FromSeconds(quick ? 4 : 15);
         var drain = await StreamDrain.RunAsync(topology.ConnectionString, backlog: quick ? 100_000 : 1_000_000, rounds: quick ? 5 : 3);
         var delivery = await StreamDelivery.RunAsync(this, topology.ConnectionString, window, rounds: quick ? 3 : 5);

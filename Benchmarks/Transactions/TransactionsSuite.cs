@@ -16,8 +16,7 @@ internal sealed class TransactionsSuite : ISuite
     {
         var (length, rounds) = (TimeSpan.FromSeconds(quick ? 1 : 2), quick ? 1 : 5);
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
-        await using var redis = await LocalRedis.StartAsync(topology, Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(topology);
         await using var client = new TransactionClient(topology.ConnectionString);
         await Round.MediansAsync(50, Round.WarmUp, _ => client.AddAsync(Any(1000)), _ => client.AddByScriptAsync(Any(1000)));
 

@@ -20,7 +20,6 @@ public sealed class KeptDataTests
             await earlier[topology.Primary].ExecuteAsync(default, "SET", "kept", "value");
             await Eventually.TrueAsync(async () => await earlier[topology.Replicas[0]].ExecuteAsync(default, "GET", "kept") is "value",
                 "the replica has the key");
-            await earlier.StopAsync();
         }
         await PrepareAsync();
         Directory.Delete(Path.Combine(directory.Path, "redis-1", "appendonlydir"), recursive: true);

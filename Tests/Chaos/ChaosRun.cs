@@ -4,7 +4,7 @@ using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using AspireRedis.LocalServers;
+using StackExchange.Redis;
 
 namespace AspireRedis.Chaos;
 
@@ -145,7 +145,7 @@ internal sealed class ChaosRun(
         _faults.Add(record);
         progress.Ended(number, record, _history.Acknowledged);
         // Reads the ACL logs after each fault, because a server's log is lost if the next fault kills the server.
-        _refused.UnionWith(await RefusedCommands.OfAsync(shop.Servers.Nodes.Select(n => shop.Servers.Find(n.Name)).OfType<RedisProcess>()));
+        _refused.UnionWith(await RefusedCommands.OfAsync(shop.Servers.Processes.Values));
         await Task.Delay(s_calm, cancellationToken);
     }
 
@@ -164,7 +164,8 @@ internal sealed class ChaosRun(
 
     private async Task<Observations> SettleAsync(CancellationToken cancellationToken)
     {
-        await using var reader = await StateReader.ConnectAsync(await shop.Servers.ReaderOptionsAsync(cancellationToken), shop.Partitions);
+        await using var reader = await StateReader.ConnectAsync(
+            ConfigurationOptions.Parse(await shop.Servers.DirectConnectionStringAsync(cancellationToken)), shop.Partitions);
         var bound = _clock.GetUtcNow() + s_settleBound;
         while (await reader.UnsettledAsync() is { } unsettled)
         {

@@ -41,8 +41,7 @@ public sealed class PasswordChangeTests
     public async Task Cluster_uses_the_password_that_its_options_have_now()
     {
         await using var cluster = await LocalCluster.StartAsync(
-            Topology.RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0, Password = OtherPassword }),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+            Topology.RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0, Password = OtherPassword }));
         var nodes = cluster.Topology.Nodes.Select(n => cluster[n]).ToList();
         var options = RedisConnectionString.Parse(cluster.Topology.ConnectionString);
         (options.User, options.Password) = (User, "old");

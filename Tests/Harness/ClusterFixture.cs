@@ -15,7 +15,9 @@ public class ClusterFixture : IRedisFixture, IAsyncLifetime
     public string ConnectionString => Cluster.Topology.ConnectionString;
 
     // Disables fsync, which would slow down other tests. Data in the page cache survives a killed process anyway.
-    protected virtual RedisClusterOptions Options => new() { NodeTimeout = TimeSpan.FromSeconds(1), ServerSettings = ["appendfsync no"] };
+    public static RedisClusterOptions QuickOptions => new() { NodeTimeout = TimeSpan.FromSeconds(1), ServerSettings = ["appendfsync no"] };
+
+    protected virtual RedisClusterOptions Options => QuickOptions;
 
     public async Task<IReadOnlyList<RedisProcess>> ReplicasOfAsync(int slot)
     {
@@ -25,8 +27,7 @@ public class ClusterFixture : IRedisFixture, IAsyncLifetime
             .Select(node => Cluster[node])];
     }
 
-    public async Task InitializeAsync() => _cluster = await LocalCluster.StartAsync(
-        RedisClusterTopology.Create(Options), Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+    public async Task InitializeAsync() => _cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(Options));
 
     public async Task DisposeAsync()
     {

@@ -20,9 +20,7 @@ public abstract class LocalRedisFixture(RedisTopologyOptions options) : IRedisFi
         return [.. Redis.Topology.Servers.Where(node => node != primary).Select(node => Redis[node])];
     }
 
-    public async Task InitializeAsync() =>
-        _redis = await LocalRedis.StartAsync(
-            RedisTopology.Create(options), Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+    public async Task InitializeAsync() => _redis = await LocalRedis.StartAsync(RedisTopology.Create(options));
 
     public async Task DisposeAsync()
     {
@@ -30,6 +28,5 @@ public abstract class LocalRedisFixture(RedisTopologyOptions options) : IRedisFi
         {
             await _redis.DisposeAsync();
         }
-
     }
 }

@@ -3,44 +3,31 @@ using AspireRedis.LocalServers;
 namespace AspireRedis.Harness;
 
 /// <summary>Runs a service under test as a child process, so that tests can kill it. The service never outlives the test run.</summary>
-public sealed class ServiceProcess : IAsyncDisposable
+public sealed class ServiceProcess : RunningService
 {
-    /// <summary>The default time limit for a service to become healthy.</summary>
-    public static readonly TimeSpan DefaultHealthBound = TimeSpan.FromSeconds(90);
-
-    /// <summary>The default time limit for a service to exit after SIGTERM.</summary>
-    public static readonly TimeSpan DefaultStopBound = TimeSpan.FromSeconds(60);
-
-    // The timeout is short, because a service may accept a connection and never respond. The health endpoint lists failed checks only for
-    // requests with the operator key.
-    private static readonly HttpClient s_probe = ShopKeys.NewClient(timeout: TimeSpan.FromSeconds(5));
+    private static readonly TimeSpan s_stopBound = TimeSpan.FromSeconds(60);
 
     private readonly ChildProcess _child;
     private readonly bool _deleteLog;
 
     private ServiceProcess(string name, ChildProcess child, bool deleteLog)
+        : base(name)
     {
-        Name = name;
         _child = child;
         _deleteLog = deleteLog;
     }
 
-    public string Name { get; }
-
     public int ProcessId => _child.Id;
 
-    public bool HasExited => _child.HasExited;
+    public override bool HasExited => _child.HasExited;
 
-    /// <summary>
-    /// Gets the exit code, or 128 plus the signal number if a signal ended the process. Null while the process is running.
-    /// </summary>
-    public int? ExitCode => _child.ExitCode;
+    public override int? ExitCode => _child.ExitCode;
 
     /// <summary>Gets the path of the file that receives standard output and standard error.</summary>
     public string LogFile => _child.LogFile;
 
     /// <summary>Gets the last 64 KiB of <see cref="LogFile"/>.</summary>
-    public string Output => _child.LogTail(64 * 1024);
+    public override string Output => _child.LogTail(64 * 1024);
 
     /// <summary>Starts a built .NET program: <c>dotnet X.dll</c>.</summary>
     public static ServiceProcess StartDotNet(
@@ -72,60 +59,6 @@ public sealed class ServiceProcess : IAsyncDisposable
         return new ServiceProcess(name ?? Path.GetFileName(fileName), child, deleteLog: logFile is null);
     }
 
-    /// <summary>
-    /// Waits until a GET request to <paramref name="url"/> succeeds. Fails immediately if the process exits first; the error message
-    /// contains its last output.
-    /// </summary>
-    public async Task WaitHealthyAsync(Uri url, TimeSpan? bound = null, CancellationToken cancellationToken = default)
-    {
-        try
-        {
-            await Poll.UntilAsync(
-                async token =>
-                {
-                    if (HasExited)
-                    {
-                        throw new StopWaitingException(WithOutput($"{Name} exited before it became healthy (exit code {ExitCode})."));
-                    }
-
-                    using var response = await s_probe.GetAsync(url, token);
-                    return response.IsSuccessStatusCode ? null
-                        : $"{(int)response.StatusCode} {await response.Content.ReadAsStringAsync(token)}";
-                },
-                bound ?? DefaultHealthBound,
-                $"{Name} is healthy at {url}",
-                cancellationToken);
-        }
-        catch (TimeoutException e)
-        {
-            throw new TimeoutException(WithOutput(e.Message), e);
-        }
-    }
-
-    /// <summary>Waits until the output contains the given text.</summary>
-    public async Task WaitForOutputAsync(string text, TimeSpan? bound = null, CancellationToken cancellationToken = default)
-    {
-        try
-        {
-            await Poll.UntilAsync(
-                _ =>
-                {
-                    var exited = HasExited;
-                    return Output.Contains(text, StringComparison.Ordinal) ? Task.FromResult<string?>(null)
-                        : exited
-                        ? throw new StopWaitingException(WithOutput($"{Name} exited (exit code {ExitCode}) without printing '{text}'."))
-                        : Task.FromResult<string?>("other output");
-                },
-                bound ?? DefaultHealthBound,
-                $"{Name} prints '{text}'",
-                cancellationToken);
-        }
-        catch (TimeoutException e)
-        {
-            throw new TimeoutException(WithOutput(e.Message), e);
-        }
-    }
-
     /// <summary>Sends SIGKILL and waits until the process has exited.</summary>
     public void Kill() => _child.Kill();
 
@@ -142,7 +75,7 @@ public sealed class ServiceProcess : IAsyncDisposable
     /// <returns>The exit code.</returns>
     public async Task<int> StopAsync(TimeSpan? bound = null, CancellationToken cancellationToken = default)
     {
-        var limit = bound ?? DefaultStopBound;
+        var limit = bound ?? s_stopBound;
         return await _child.StopAsync(limit, cancellationToken: cancellationToken)
             ? _child.ExitCode!.Value
             : throw new TimeoutException(WithOutput($"{Name} did not exit within {limit.TotalSeconds} s after SIGTERM and was killed."));
@@ -152,7 +85,7 @@ public sealed class ServiceProcess : IAsyncDisposable
     /// <returns>The exit code.</returns>
     public async Task<int> WaitForExitAsync(TimeSpan? bound = null, CancellationToken cancellationToken = default)
     {
-        var limit = bound ?? DefaultStopBound;
+        var limit = bound ?? s_stopBound;
         try
         {
             await _child.WaitForExitAsync(limit, cancellationToken);
@@ -166,7 +99,7 @@ public sealed class ServiceProcess : IAsyncDisposable
     }
 
     /// <summary>Kills the service if it is still running. To test for a clean exit, call <see cref="StopAsync"/> first.</summary>
-    public ValueTask DisposeAsync()
+    public override ValueTask DisposeAsync()
     {
         _child.Dispose();
         if (_deleteLog)
@@ -176,6 +109,4 @@ public sealed class ServiceProcess : IAsyncDisposable
 
         return ValueTask.CompletedTask;
     }
-
-    private string WithOutput(string message) => $"{message}\nLast output:\n{_child.LogTail()}";
 }

@@ -49,12 +49,11 @@ public sealed class LocalRegions : IAsyncDisposable
     /// <param name="latency">The latency of the link in each direction. Default zero.</param>
     /// <param name="active">The name of the initially active region, which is also its Sentinel service name.</param>
     /// <param name="standby">The name of the initial standby region, which is also its Sentinel service name.</param>
-    /// <param name="deleteDirectory">Whether disposal deletes the contents of <paramref name="directory"/>. Default false.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation stops all started processes.</param>
     /// <exception cref="TimeoutException">The regions did not become healthy in time. The message says what is missing.</exception>
     public static async Task<LocalRegions> StartAsync(
         string directory, RedisTopologyOptions? options = null, TimeSpan latency = default, string active = "us", string standby = "eu",
-        bool deleteDirectory = false, CancellationToken cancellationToken = default)
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(directory);
         var regions = new LocalRegions(active, standby);
@@ -81,8 +80,7 @@ public sealed class LocalRegions : IAsyncDisposable
             // Starts the active region first, because the standby replicates from it.
             foreach (var (topology, name) in new[] { (first, active), (second, standby), (witnesses, "witnesses") })
             {
-                regions._started.Add(await LocalRedis.StartAsync(topology, Path.Combine(directory, name), deleteDirectory,
-                    cancellationToken: cancellationToken));
+                regions._started.Add(await LocalRedis.StartAsync(topology, Path.Combine(directory, name), cancellationToken));
             }
             return regions;
         }

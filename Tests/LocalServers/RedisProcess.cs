@@ -9,13 +9,9 @@ namespace AspireRedis.LocalServers;
 /// </summary>
 public sealed class RedisProcess : IAsyncDisposable
 {
-    /// <summary>
-    /// The default time limit for a new process to answer PING: 60 s, which allows for slow machines and large data sets.
-    /// </summary>
-    public static readonly TimeSpan DefaultStartBound = TimeSpan.FromSeconds(60);
-
-    /// <summary>The default time limit for a node to exit after SIGTERM: 30 s.</summary>
-    public static readonly TimeSpan DefaultStopBound = TimeSpan.FromSeconds(30);
+    private static readonly Lazy<RedisServerBinary> s_binary = new(RedisServerBinary.Find);
+    private static readonly TimeSpan s_startBound = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan s_stopBound = TimeSpan.FromSeconds(30);
 
     // The time after which SIGTERM is sent again. A server ignores SIGTERM while it writes its first append-only file, as a replica does
     // after its first sync.
@@ -23,15 +19,13 @@ public sealed class RedisProcess : IAsyncDisposable
 
     private readonly NodeLayout _layout;
     private readonly string _root;
-    private readonly RedisServerBinary _binary;
     private readonly SemaphoreSlim _transition = new(1);
     private volatile ChildProcess? _child;
 
-    private RedisProcess(RedisNode node, string root, NodeLayout layout, RedisServerBinary binary)
+    private RedisProcess(RedisNode node, string root, NodeLayout layout)
     {
         _layout = layout;
         _root = root;
-        _binary = binary;
         Node = node;
     }
 
@@ -58,11 +52,9 @@ public sealed class RedisProcess : IAsyncDisposable
     public int? ExitCode => _child?.ExitCode;
 
     /// <summary>Writes the node's configuration if it does not exist, starts the node and waits until it answers PING.</summary>
-    /// <param name="topology">The topology.</param>
+    /// <param name="layout">The topology.</param>
     /// <param name="node">The node to start.</param>
     /// <param name="root">The directory of the whole topology.</param>
-    /// <param name="binary">The executable, or null to search for it.</param>
-    /// <param name="bound">The time limit for the node to answer. Default <see cref="DefaultStartBound"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation kills the process.</param>
     /// <returns>The running node.</returns>
     /// <exception cref="InvalidOperationException">
@@ -70,40 +62,13 @@ public sealed class RedisProcess : IAsyncDisposable
     /// end of the log.
     /// </exception>
     /// <exception cref="TimeoutException">The node did not answer in time. The message contains the end of its log.</exception>
-    internal static Task<RedisProcess> StartAsync(
-        RedisTopology topology,
-        RedisNode node,
-        string root,
-        RedisServerBinary? binary = null,
-        TimeSpan? bound = null,
-        CancellationToken cancellationToken = default)
+    internal static async Task<RedisProcess> StartAsync(
+        NodeLayout layout, RedisNode node, string root, CancellationToken cancellationToken = default)
     {
-        ArgumentNullException.ThrowIfNull(topology);
-        return StartAsync(node, root, topology, binary, bound, cancellationToken);
-    }
-
-    /// <summary>Starts a node of a Redis Cluster.</summary>
-    /// <inheritdoc cref="StartAsync(RedisTopology, RedisNode, string, RedisServerBinary?, TimeSpan?, CancellationToken)"/>
-    internal static Task<RedisProcess> StartAsync(
-        RedisClusterTopology cluster,
-        RedisNode node,
-        string root,
-        RedisServerBinary? binary = null,
-        TimeSpan? bound = null,
-        CancellationToken cancellationToken = default)
-    {
-        ArgumentNullException.ThrowIfNull(cluster);
-        return StartAsync(node, root, cluster, binary, bound, cancellationToken);
-    }
-
-    private static async Task<RedisProcess> StartAsync(RedisNode node, string root, NodeLayout layout, RedisServerBinary? binary,
-        TimeSpan? bound, CancellationToken cancellationToken)
-    {
-        ArgumentNullException.ThrowIfNull(node);
-        var process = new RedisProcess(node, root, layout, binary ?? RedisServerBinary.Find());
+        var process = new RedisProcess(node, root, layout);
         try
         {
-            await process.StartAsync(bound, cancellationToken);
+            await process.StartAsync(cancellationToken);
             return process;
         }
         catch
@@ -114,17 +79,16 @@ public sealed class RedisProcess : IAsyncDisposable
     }
 
     /// <summary>Restarts the node in its last role and waits until it answers PING. Does nothing if the node is running.</summary>
-    /// <param name="bound">The time limit for the node to answer. Default <see cref="DefaultStartBound"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation kills the process.</param>
     /// <returns>A task that completes when the node answers.</returns>
     /// <exception cref="InvalidOperationException">The node exited immediately. The message contains the end of its log.</exception>
     /// <exception cref="TimeoutException">The node did not answer in time. The message contains the end of its log.</exception>
-    public async Task StartAsync(TimeSpan? bound = null, CancellationToken cancellationToken = default)
+    public async Task StartAsync(CancellationToken cancellationToken = default)
     {
         await _transition.WaitAsync(cancellationToken);
         try
         {
-            await StartLockedAsync(bound ?? DefaultStartBound, cancellationToken);
+            await StartLockedAsync(cancellationToken);
         }
         finally
         {
@@ -133,20 +97,19 @@ public sealed class RedisProcess : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops the node with SIGTERM, so that it can save its data. Sends SIGKILL after the time limit. Resumes the node first if it is
+    /// Stops the node with SIGTERM, so that it can save its data. Sends SIGKILL after 30 s. Resumes the node first if it is
     /// suspended. Does nothing if the node has exited.
     /// </summary>
-    /// <param name="bound">The time limit before SIGKILL. Default <see cref="DefaultStopBound"/>.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. Cancellation does not send SIGKILL.</param>
     /// <returns>A task that completes when the process has exited.</returns>
-    public async Task StopAsync(TimeSpan? bound = null, CancellationToken cancellationToken = default)
+    public async Task StopAsync(CancellationToken cancellationToken = default)
     {
         await _transition.WaitAsync(cancellationToken);
         try
         {
             if (_child is { } child)
             {
-                await child.StopAsync(bound ?? DefaultStopBound, s_refusedStop, cancellationToken);
+                await child.StopAsync(s_stopBound, s_refusedStop, cancellationToken);
             }
         }
         finally
@@ -162,8 +125,8 @@ public sealed class RedisProcess : IAsyncDisposable
     /// <exception cref="TimeoutException">The node did not answer in time. The message contains the end of its log.</exception>
     public async Task RestartAsync(CancellationToken cancellationToken = default)
     {
-        await StopAsync(null, cancellationToken);
-        await StartAsync(null, cancellationToken);
+        await StopAsync(cancellationToken);
+        await StartAsync(cancellationToken);
     }
 
     /// <summary>Sends SIGKILL and waits until the process has exited. Does nothing if it already has.</summary>
@@ -191,7 +154,7 @@ public sealed class RedisProcess : IAsyncDisposable
     internal Task<object?> ExecuteAsync(CancellationToken cancellationToken, params string[] command) =>
         Node.Address.ExecuteAsync(_layout.Login, _layout.Tls, cancellationToken, command);
 
-    private async Task StartLockedAsync(TimeSpan bound, CancellationToken cancellationToken)
+    private async Task StartLockedAsync(CancellationToken cancellationToken)
     {
         if (IsRunning)
         {
@@ -199,13 +162,13 @@ public sealed class RedisProcess : IAsyncDisposable
         }
 
         _layout.WriteConfiguration(Node, _root);
-        var child = ChildProcess.Start(_binary.Path, RedisTopology.Arguments(Node, _root), LogFile, Directory);
+        var child = ChildProcess.Start(s_binary.Value.Path, RedisTopology.Arguments(Node, _root), LogFile, Directory);
         var previous = _child;
         _child = child;
         previous?.Dispose();
         try
         {
-            await Poll.UntilAsync(PingAsync, bound, $"{Node} answers PING", cancellationToken);
+            await Poll.UntilAsync(PingAsync, s_startBound, $"{Node} answers PING", cancellationToken);
         }
         catch (Exception e)
         {

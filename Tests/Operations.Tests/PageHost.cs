@@ -39,7 +39,7 @@ internal sealed class PageHost : IAsyncDisposable
 
     public IEventPublisher Publisher => Get<IEventPublisher>();
 
-    public IEnumerable<string> Audit => Get<AuditLog>().Lines;
+    public IEnumerable<string> Audit => Get<LogLines>().Of("AspireRedis.Audit");
 
     /// <summary>Starts the service, with a Redis server of its own unless there is a connection string.</summary>
     public static async Task<PageHost> StartAsync(
@@ -49,7 +49,7 @@ internal sealed class PageHost : IAsyncDisposable
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
         builder.Configuration["ConnectionStrings:redis"] = connectionString ?? servers!.ConnectionString;
         builder.Configuration["urls"] = "http://127.0.0.1:0";
-        var audit = new AuditLog();
+        var audit = new LogLines();
         builder.Logging.ClearProviders().AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
         builder.Services.AddSingleton(audit).AddSingleton<Mailer>();
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
@@ -182,25 +182,6 @@ internal sealed class PageHost : IAsyncDisposable
         {
             Response.Headers.WWWAuthenticate = "Bearer";
             return base.HandleChallengeAsync(properties);
-        }
-    }
-
-    private sealed class AuditLog : ILoggerProvider, ILogger
-    {
-        public ConcurrentQueue<string> Lines { get; } = [];
-
-        public ILogger CreateLogger(string categoryName) => this;
-
-        public IDisposable? BeginScope<TState>(TState state)
-            where TState : notnull => null;
-
-        public bool IsEnabled(LogLevel logLevel) => true;
-
-        public void Log<TState>(LogLevel level, EventId id, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
-            => Lines.Enqueue(formatter(state, exception));
-
-        public void Dispose()
-        {
         }
     }
 }

@@ -144,7 +144,7 @@ public sealed class SwitchTests : IAsyncLifetime
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
         await Regions.UntilAttachedAsync();
-        var (logOfA, logOfB) = (new CapturedLog(), new CapturedLog());
+        var (logOfA, logOfB) = (new LogLines(), new LogLines());
         var (a, b) = (await Regions.ConnectAsync(TwoRegions.A, logOfA), await Regions.ConnectAsync(TwoRegions.B, logOfB));
         await using var inA = new ConsumingService(a, logOfA);
         await using var inB = new ConsumingService(b, logOfB);
@@ -178,8 +178,9 @@ public sealed class SwitchTests : IAsyncLifetime
         Assert.DoesNotContain(logOfA.Lines.Concat(logOfB.Lines),
             l => l.Exception is not null && $"{l.Exception}".Contains(nameof(RegionNotActiveException), StringComparison.Ordinal));
 
-        static List<(string What, LogLevel Level)> ChangesIn(CapturedLog log) => [.. log.Lines
-            .Where(l => l.Category == typeof(RegionMonitor) && l.Level > LogLevel.Debug).Select(l => (l.Text.Split(';')[0], l.Level))];
+        static List<(string What, LogLevel Level)> ChangesIn(LogLines log) => [.. log.Lines
+            .Where(l => l.Category == typeof(RegionMonitor).FullName && l.Level > LogLevel.Debug)
+            .Select(l => (l.Text.Split(';')[0], l.Level))];
     }
 
     [Fact]

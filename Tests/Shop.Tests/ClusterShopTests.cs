@@ -30,7 +30,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
     [Trait("Category", "Long")]
     public async Task Every_node_is_restarted_in_turn_and_slots_move_under_orders_of_which_none_fails()
     {
-        await _shop.Cluster.WaitUntilWholeAsync();
+        await _shop.Cluster.WaitUntilCompleteAsync();
         var sku = await _shop.NewProductAsync(stock: 100_000);
         await using var load = new OrderLoad(_shop, sku);
         await load.ReachAsync(20);
@@ -58,7 +58,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
     [Trait("Category", "Long")]
     public async Task What_was_acknowledged_survives_the_kill_of_a_primary_and_orders_go_on()
     {
-        await _shop.Cluster.WaitUntilWholeAsync();
+        await _shop.Cluster.WaitUntilCompleteAsync();
         var sku = await _shop.NewProductAsync(stock: 100_000);
         // All orders need this shard, because it stores the product's stock.
         var slot = HashSlots.Of(_shop.Partitions.Products.TagOf(sku));
@@ -73,7 +73,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
         await load.ReachAsync(load.Placed.Count + 20);
         await load.StopAsync();
 
-        await _shop.Cluster.WaitUntilWholeAsync();
+        await _shop.Cluster.WaitUntilCompleteAsync();
         await AssertKeptAsync(load, sku);
     }
 
@@ -96,7 +96,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : PartitionedSh
         async Task RestartAsync(RedisNode node)
         {
             await _shop.Cluster[node].RestartAsync();
-            await _shop.Cluster.WaitUntilWholeAsync();
+            await _shop.Cluster.WaitUntilCompleteAsync();
         }
     }
 

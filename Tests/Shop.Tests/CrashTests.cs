@@ -19,15 +19,16 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
 
         await smtp.WaitForConnectionAsync(ShopSystem.LongBound);
-        doomed.Process.Kill();
+        var processId = doomed.ProcessId;
+        doomed.Kill();
 
         // The killed consumer has read the event, but not acknowledged it.
         var pending = await _shop.Database.StreamPendingAsync(_shop.StreamOf(ShopSystem.Mails, answer.OrderId), "mailers");
         Assert.Equal(1, pending.PendingMessageCount);
-        Assert.Contains($"-{doomed.Process.ProcessId}-", Assert.Single(pending.Consumers).Name, StringComparison.Ordinal);
+        Assert.Contains($"-{processId}-", Assert.Single(pending.Consumers).Name, StringComparison.Ordinal);
         Assert.Empty(_shop.MailsAbout(answer.OrderId));
 
-        await _shop.StartWorkerAsync();
+        await _shop.WorkerInstance.StartAsync();
         await _shop.WaitUntilSettledAsync();
         await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
     }
@@ -48,7 +49,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
                 using var response = await _shop.PostOrderAsync(OrderRequest.For(sku), key, doomed.Http);
                 if (response.StatusCode == HttpStatusCode.Created && Interlocked.Increment(ref acknowledged) == 5)
                 {
-                    doomed.Process.Kill();
+                    doomed.Kill();
                 }
                 return (key, answer: await OrderAnswer.ReadAsync(response));
             }
@@ -86,7 +87,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
         Assert.True(await _shop.Database.StringSetAsync(leases[1], "a test", TimeSpan.FromMinutes(5), When.NotExists));
         var reserving = _shop.ReserveAsync(orderId, lines, doomed.Http);
         await Eventually.TrueAsync(() => _shop.Database.KeyExistsAsync(leases[0]), "Inventory.Api holds the first lease");
-        doomed.Process.Kill();
+        doomed.Kill();
         await Assert.ThrowsAsync<HttpRequestException>(() => reserving);
 
         Assert.Equal((5, 5), (await _shop.StockAsync(first), await _shop.StockAsync(second)));
@@ -116,7 +117,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
             using var response = await _shop.PostOrderAsync(order, key, orders.Http);
             if (i == 0)
             {
-                inventory.Process.Kill();
+                inventory.Kill();
             }
             return response.StatusCode;
         }));
@@ -149,7 +150,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
             Assert.Empty(_shop.MailsAbout(answer.OrderId));
         }
 
-        await _shop.StartWorkerAsync();
+        await _shop.WorkerInstance.StartAsync();
         foreach (var (answer, i) in answers.Select((a, i) => (a, i)))
         {
             await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);

@@ -67,7 +67,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
-        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryInstance.Url);
         await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
         OrderAnswer? placed = null;
         inventory.OnReserved = async _ =>

@@ -84,7 +84,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
-        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryInstance.Url);
         await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
         HttpStatusCode? repeated = null;
         inventory.OnReserved = async _ =>

@@ -54,9 +54,9 @@ public abstract class PartitionedShopSuite(ShopSystem shop)
         var before = await PlaceManyAsync(sku, Count);
 
         await smtp.WaitForConnectionAsync(ShopSystem.LongBound);
-        doomed.Process.Kill();
+        doomed.Kill();
         var after = await PlaceManyAsync(sku, Count);
-        await _shop.StartWorkerAsync();
+        await _shop.WorkerInstance.StartAsync();
 
         foreach (var orderId in before.Concat(after))
         {

@@ -35,9 +35,9 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
         await Eventually.TrueAsync(async () => (await _shop.Database.StreamPendingAsync(stream, "payments")).PendingMessageCount == 2
             && (await _shop.EntriesAsync(ShopSystem.Payments, orderIds[1])).Any(e => e["event_type"] == "refund-requested"), "both wait");
 
-        doomed.Process.Kill();
+        doomed.Kill();
         await _shop.Database.KeyDeleteAsync(locks);
-        await _shop.StartOrdersAsync();
+        await _shop.OrdersInstance.StartAsync();
 
         await _shop.AssertConfirmedAndMailedOnceAsync(orderIds[0]);
         await _shop.WaitForStatusAsync(orderIds[1], "refunded");

@@ -111,7 +111,8 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         }
 
         var messageId = Assert.Single(_shop.MailsAbout(orderId), mail => mail.Subject == "Another").MessageId;
-        Assert.Single(_shop.WorkerInstance.Output.Split('\n'), line => line.Contains($"Sent email {messageId}", StringComparison.Ordinal));
+        Assert.Single(_shop.WorkerInstance.Running.Output.Split('\n'),
+            line => line.Contains($"Sent email {messageId}", StringComparison.Ordinal));
     }
 
     private static Task WaitForHealthAsync(ServiceInstance service, HttpStatusCode status)

@@ -1,18 +1,23 @@
-using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
 using AspireRedis.Testing;
-using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Shop.Tests;
 
 /// <summary>Tests Notifications.Worker with a mail server that rejects every recipient.</summary>
-public sealed class RefusedMailTests
+public sealed class RefusedMailTests : IAsyncLifetime
 {
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+    private readonly LocalShop _shop;
+
+    public RefusedMailTests() => _shop = new("", HostedService.Options(services => services.UseInMemoryRedis(_redis)));
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync() => await _shop.DisposeAsync();
 
     [Fact]
     public async Task Mail_to_an_unknown_mailbox_is_given_up_at_once()
@@ -24,9 +29,9 @@ public sealed class RefusedMailTests
 
         await _redis.AdvanceAsync(TimeSpan.FromHours(1));
         Assert.Contains($"The email about order {orderId} was not sent, because its recipient does not exist.",
-            worker.Output, StringComparison.Ordinal);
+            worker.Running.Output, StringComparison.Ordinal);
         Assert.Equal(1, smtp.AttemptsTo("gone@example.org"));
-        Assert.DoesNotContain("gone@", worker.Output, StringComparison.Ordinal);
+        Assert.DoesNotContain("gone@", worker.Running.Output, StringComparison.Ordinal);
         Assert.Empty(_redis.DeadLetters());
     }
 
@@ -61,15 +66,6 @@ public sealed class RefusedMailTests
         return orderId;
     }
 
-    private Task<ServiceInstance> StartWorkerAsync(RefusingSmtpServer smtp)
-    {
-        var url = ShopServices.NewUrl();
-        var environment = ShopServices.OfInstance(
-            ShopServices.Environment("", [], [], Path.GetTempPath()), ShopSystem.NotificationsWorker, url);
-        environment["Mail__Smtp__Host"] = "127.0.0.1";
-        environment["Mail__Smtp__Port"] = smtp.Port.ToString(CultureInfo.InvariantCulture);
-        environment["Mail__Smtp__Security"] = "None";
-        return ServiceInstance.StartAsync(ShopSystem.NotificationsWorker, environment, ShopKeys.NewClient(new Uri(url)), asProcess: false,
-            host => host.ConfigureTestServices(services => services.UseInMemoryRedis(_redis)));
-    }
+    private Task<ServiceInstance> StartWorkerAsync(RefusingSmtpServer smtp) => _shop.StartAnotherAsync(ShopSystem.NotificationsWorker,
+        [new("Mail__Smtp__Host", "127.0.0.1"), new("Mail__Smtp__Port", $"{smtp.Port}"), new("Mail__Smtp__Security", "None")]);
 }

@@ -31,7 +31,7 @@ public sealed class ReservationTests(MemoryShopFixture fixture)
     public async Task Order_is_not_placed_after_its_items_have_returned()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
-        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryInstance.Url);
         await using var slow = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting);
         inventory.OnReserved = async orderId =>
         {

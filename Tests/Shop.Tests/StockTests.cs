@@ -58,14 +58,14 @@ public sealed class StockTests(MemoryShopFixture fixture)
     public async Task Order_is_placed_even_if_its_client_hangs_up()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
-        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryUrl);
+        await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryInstance.Url);
         await using var orders = await _shop.StartAnotherAsync(ShopSystem.OrdersApi, inventory.Setting,
             new("Logging__LogLevel__Microsoft.AspNetCore.Server.Kestrel", "Debug"));
         using var client = new CancellationTokenSource();
         inventory.OnReserved = async _ =>
         {
             await client.CancelAsync();
-            await orders.WaitForOutputAsync("received FIN");
+            await orders.Running.WaitForOutputAsync("received FIN");
         };
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(sku)) };
 

@@ -4,7 +4,6 @@ using System.Net;
 using System.Net.Http.Json;
 using AspireRedis.Harness;
 using AspireRedis.Shop.Tests.Support;
-using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
 using OpenTelemetry;
 using OpenTelemetry.Trace;
@@ -15,48 +14,34 @@ namespace AspireRedis.Shop.Tests;
 public sealed class TracedShop : IAsyncLifetime
 {
     private readonly RedisFixture _redis = new();
-    private readonly TemporaryDirectory _mails = new();
-    private readonly List<HostedService> _services = [];
     private readonly ConcurrentDictionary<ActivityTraceId, ConcurrentDictionary<ActivitySpanId, Activity>> _traces = [];
+    private LocalShop _shop = null!;
 
     // This client does not add a trace context, because each test sends its own.
     public HttpClient Http { get; } = ShopKeys.NewClient(handler: new SocketsHttpHandler { ActivityHeadersPropagator = null });
 
-    public string Orders { get; } = ShopServices.NewUrl();
+    public string Orders => _shop.Orders[0].Url;
 
-    public string Inventory { get; } = ShopServices.NewUrl();
+    public string Inventory => _shop.Inventory[0].Url;
 
-    public string Notifications { get; } = ShopServices.NewUrl();
+    public string Notifications => _shop.Notifications[0].Url;
 
     public async Task InitializeAsync()
     {
         await _redis.InitializeAsync();
-        var environment = ShopServices.Environment(_redis.ConnectionString, [Orders], [Inventory], _mails.Path);
+        // This processor runs last, so it receives the same spans as an exporter.
+        _shop = new(_redis.ConnectionString, HostedService.Options(
+            services => services.AddOpenTelemetry().WithTracing(tracing => tracing.AddProcessor(new Collector(_traces)))));
         // Records every span, as Aspire does by default.
-        environment["OTEL_TRACES_SAMPLER"] = "always_on";
-        foreach (var (project, url) in new[]
-        {
-            (ShopSystem.InventoryApi, Inventory), (ShopSystem.OrdersApi, Orders), (ShopSystem.NotificationsWorker, Notifications),
-        })
-        {
-            // This processor runs last, so it receives the same spans as an exporter.
-            _services.Add(await HostedService.StartAsync(project, ShopServices.OfInstance(environment, project, url),
-                builder => builder.ConfigureTestServices(services => services.AddOpenTelemetry().WithTracing(
-                    tracing => tracing.AddProcessor(new Collector(_traces))))));
-        }
-        foreach (var url in new[] { Orders, Inventory, Notifications })
-        {
-            await Eventually.TrueAsync(async () => (await Http.GetAsync($"{url}/health")).IsSuccessStatusCode, "the services are healthy",
-                ShopSystem.LongBound);
-        }
+        _shop.Settings["OTEL_TRACES_SAMPLER"] = "always_on";
+        await _shop.StartAsync();
     }
 
     public async Task DisposeAsync()
     {
-        await Task.WhenAll(_services.Select(service => service.DisposeAsync().AsTask()));
+        await (_shop?.DisposeAsync() ?? default);
         await _redis.DisposeAsync();
         Http.Dispose();
-        _mails.Dispose();
     }
 
     /// <summary>Starts a trace and records its spans, separately from other traces in this process.</summary>

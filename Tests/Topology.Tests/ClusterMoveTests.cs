@@ -16,9 +16,7 @@ public sealed class ClusterMoveTests
     [Fact]
     public async Task Slots_that_are_moved_in_a_circle_at_the_same_time_arrive_with_all_keys()
     {
-        await using var cluster = await LocalCluster.StartAsync(
-            RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0 }), Directory.CreateTempSubdirectory("aspire-redis-").FullName,
-            deleteDirectory: true);
+        await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0 }));
         var primaries = cluster.Topology.Primaries;
         // Selects one slot from each primary, and fills it with keys.
         var slots = new int[primaries.Count];

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.LocalServers;
@@ -38,7 +39,6 @@ public sealed class LocalRedisTests : IDisposable
 
             ids = [.. redis.Processes.Values.Select(p => p.ProcessId)];
             Assert.All(ids, id => Assert.True(ProcessTable.Exists(id)));
-            await redis.StopAsync();
         }
 
         Assert.All(ids, id => Assert.False(ProcessTable.Exists(id)));
@@ -51,13 +51,13 @@ public sealed class LocalRedisTests : IDisposable
     [Fact]
     public async Task A_failed_start_leaves_no_process_behind_and_deletes_the_directory()
     {
-        var directory = Path.Combine(_directory.Path, "broken");
         // The servers start. The lock node, which starts last, fails because of its invalid setting.
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, LockNodes = 1,
             LockNodeSettings = ["no-such-setting 1"] });
 
-        await Assert.ThrowsAsync<StopWaitingException>(() => LocalRedis.StartAsync(topology, directory, deleteDirectory: true));
+        var error = await Assert.ThrowsAsync<StopWaitingException>(() => LocalRedis.StartAsync(topology));
 
+        var directory = Assert.Single(Regex.Matches(error.Message, "End of (.+)/[^/]+/redis.log")).Groups[1].Value;
         Assert.False(Directory.Exists(directory));
         foreach (var server in topology.Servers)
         {
@@ -71,7 +71,7 @@ public sealed class LocalRedisTests : IDisposable
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
         await using var redis = await LocalRedis.StartAsync(topology, _directory.Path);
 
-        await redis.StopAsync();
+        await Task.WhenAll(redis.Processes.Values.Select(process => process.StopAsync()));
 
         Assert.All(redis.Processes.Values, p => Assert.Equal(0, p.ExitCode));
     }

@@ -1,4 +1,4 @@
-using AspireRedis.Chaos.Shop;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.Load;
 

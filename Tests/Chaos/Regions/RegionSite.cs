@@ -1,22 +1,17 @@
-using System.Globalization;
 using AspireRedis.Chaos.Shop;
 using AspireRedis.Contracts;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using AspireRedis.Topology;
 
 namespace AspireRedis.Chaos.Regions;
 
 /// <summary>Runs the processes in one region: Redis servers, Sentinels, an agent, and one instance of each service.</summary>
 internal sealed class RegionSite : IAsyncDisposable
 {
-    private const string Host = "127.0.0.1";
-    private const string AgentProject = "Regions.Agent";
+    private const string Automatic = "Regions__PromoteAutomatically";
 
     private readonly LocalRegions _regions;
-    private readonly Dictionary<string, string?> _serviceSettings;
-    private readonly bool _isChecked;
-    private readonly Dictionary<string, string?> _agentSettings;
+    private readonly LocalShop _shop;
 
     /// <param name="regions">The Redis servers in both regions.</param>
     /// <param name="name">The name of the region.</param>
@@ -32,57 +27,50 @@ internal sealed class RegionSite : IAsyncDisposable
     {
         _regions = regions;
         Name = name;
-        var logs = Directory.CreateDirectory(Path.Combine(directory, $"logs-{name}")).FullName;
-        Orders = Create("orders", ShopServices.OrdersApi);
-        Inventory = Create("inventory", ShopServices.InventoryApi);
-        Notifications = Create("notifications", ShopServices.NotificationsWorker);
-        Agent = Create("agent", AgentProject);
-        _serviceSettings = ShopServices.Environment(regions[name].Topology.ConnectionString, [$"{Orders.Address}"], [$"{Inventory.Address}"],
-            mailDirectory);
-        _isChecked = isChecked;
-        foreach (var (key, value) in settings)
+        var options = new LaunchOptions
         {
-            _serviceSettings[key] = value;
+            MailDirectory = mailDirectory,
+            LogDirectory = Directory.CreateDirectory(Path.Combine(directory, $"logs-{name}")).FullName,
+        };
+        _shop = new LocalShop("", options);
+        _shop.Settings.SetAll(settings);
+        foreach (var service in Services)
+        {
+            var user = ShopService.All.Single(s => s.Project == service.Project).User;
+            service.OwnSettings[LocalShop.RedisSetting] = Redis.Topology.ConnectionStringAs(user);
+            service.OwnSettings.SetAll(isChecked ? regions.SettingsOf(name, control: false, user) : []);
         }
-        _agentSettings = regions.SettingsOf(name, control: true);
+        Agent = new ServiceInstance("agent", "Regions.Agent", regions.SettingsOf(name, control: true), options);
+        Agent.OwnSettings.SetAll(agentSettings);
         // The health endpoint reports the standby's lag only for requests with the operator key.
-        _agentSettings["Authentication__OperatorKey"] = ShopKeys.Operator;
-        foreach (var (key, value) in agentSettings)
-        {
-            _agentSettings[key] = value;
-        }
+        Agent.OwnSettings["Authentication__OperatorKey"] = ShopKeys.Operator;
         // No telemetry collector runs in the tests.
-        _agentSettings["OTEL_EXPORTER_OTLP_ENDPOINT"] = null;
-
-        ServiceInstance Create(string service, string project) => new(string.Create(CultureInfo.InvariantCulture, $"{name}-{service}"),
-            project, PortAllocator.Next(), Path.Combine(logs, service + ".log"), Host);
+        Agent.OwnSettings["OTEL_EXPORTER_OTLP_ENDPOINT"] = null;
     }
 
     public string Name { get; }
 
     public LocalRedis Redis => _regions[Name];
 
-    public ServiceInstance Orders { get; }
+    public ServiceInstance Orders => _shop.Orders[0];
 
-    public ServiceInstance Inventory { get; }
-
-    public ServiceInstance Notifications { get; }
+    public ServiceInstance Inventory => _shop.Inventory[0];
 
     public ServiceInstance Agent { get; }
 
-    public IReadOnlyList<ServiceInstance> Services => [Orders, Inventory, Notifications];
+    public IReadOnlyList<ServiceInstance> Services => _shop.Services;
 
     /// <summary>Sets whether the agent promotes its region automatically. Restarts the agent if the setting changes.</summary>
     /// <param name="automatic">Whether the agent promotes its region automatically.</param>
     public async Task SetAutomaticAsync(bool automatic)
     {
-        if (_agentSettings["Regions__PromoteAutomatically"] == $"{automatic}")
+        if (Agent.OwnSettings[Automatic] == $"{automatic}")
         {
             return;
         }
         Agent.Kill();
-        _agentSettings["Regions__PromoteAutomatically"] = $"{automatic}";
-        await Agent.StartAsync(_agentSettings);
+        Agent.OwnSettings[Automatic] = $"{automatic}";
+        await Agent.LaunchAsync();
     }
 
     /// <summary>Starts all processes that are not running.</summary>
@@ -90,30 +78,8 @@ internal sealed class RegionSite : IAsyncDisposable
     /// <param name="withAgent">Whether to start the agent, which blocks services from using the servers if the region was replaced.</param>
     public async Task StartAsync(CancellationToken cancellationToken, bool withAgent = true)
     {
-        await Task.WhenAll(Redis.Processes.Values.Select(p => p.StartAsync(cancellationToken: cancellationToken)));
-        if (withAgent)
-        {
-            await Agent.StartAsync(_agentSettings);
-        }
-        foreach (var service in Services)
-        {
-            await service.StartAsync(SettingsOf(service));
-        }
-    }
-
-    /// <summary>Returns the environment variables of a service, with the connection string for its own Redis user.</summary>
-    private Dictionary<string, string?> SettingsOf(ServiceInstance service)
-    {
-        var user = ShopService.All.Single(s => s.Project == service.Project).User;
-        var settings = new Dictionary<string, string?>(_serviceSettings)
-        {
-            ["ConnectionStrings__redis"] = Redis.Topology.ConnectionStringAs(user),
-        };
-        foreach (var (key, value) in _isChecked ? _regions.SettingsOf(Name, control: false, user) : [])
-        {
-            settings[key] = value;
-        }
-        return settings;
+        await Redis.StartMissingAsync(cancellationToken);
+        await Task.WhenAll((withAgent ? Services.Prepend(Agent) : Services).Select(service => service.LaunchAsync()));
     }
 
     /// <summary>Kills all processes, starting with the Redis servers.</summary>
@@ -158,28 +124,12 @@ internal sealed class RegionSite : IAsyncDisposable
     }
 
     /// <returns>Null if all processes are healthy; otherwise, a description of the problem.</returns>
-    public async Task<string?> MissingAsync(CancellationToken cancellationToken)
-    {
-        try
-        {
-            var missing = await new RedisTopologyProbe(Redis.Topology).MissingAsync(cancellationToken);
-            foreach (var service in Services.Append(Agent))
-            {
-                missing ??= await service.MissingAsync(cancellationToken);
-            }
-            return missing;
-        }
-        catch (Exception e) when (e is IOException or InvalidOperationException or FormatException)
-        {
-            return e.Message;
-        }
-    }
+    public Task<string?> MissingAsync(CancellationToken cancellationToken)
+        => ShopUnderTest.MissingAsync(Redis, Services.Append(Agent), cancellationToken);
 
     public async ValueTask DisposeAsync()
     {
-        foreach (var service in Services.Append(Agent))
-        {
-            await service.DisposeAsync();
-        }
+        await _shop.DisposeAsync();
+        await Agent.DisposeAsync();
     }
 }

@@ -1,3 +1,4 @@
+using AspireRedis.Chaos.Shop;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
@@ -46,12 +47,7 @@ internal sealed class TwoRegionShop : IAsyncDisposable
             var options = new RedisTopologyOptions { Replicas = 1, ServerSettings = ["crash-memcheck-enabled no"] }.ForShop();
             shop._regions = await LocalRegions.StartAsync(Path.Combine(directory, "redis"), options, latency, FirstActive, FirstStandby,
                 cancellationToken: cancellationToken);
-            var settings = new Dictionary<string, string?>
-            {
-                // ShopUnderTest gives the reasons for these settings.
-                ["Redis__Durability"] = $"{durability}", ["Reservations__AlwaysAllowedItems"] = "1000000",
-                ["Reservations__UnplacedOrderTimeout"] = "00:00:20", ["Consumer__MinIdle"] = "00:00:05",
-            };
+            var settings = ShopUnderTest.SettingsFor(durability);
             string[] names = [FirstActive, FirstStandby];
             shop._lines = new RegionLines(shop._regions, names);
             foreach (var name in names)

@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
@@ -15,8 +14,6 @@ namespace AspireRedis.Chaos.Shop;
 /// </summary>
 internal sealed class ShopUnderTest : IAsyncDisposable
 {
-    private const int Instances = 2;
-
     /// <summary>The time within which the shop must be healthy again after a fault has ended.</summary>
     public static readonly TimeSpan RecoveryBound = TimeSpan.FromSeconds(90);
 
@@ -26,23 +23,25 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     private static readonly string[] s_serverSettings = ["crash-memcheck-enabled no"];
 
     private readonly string _directory;
-    private readonly Dictionary<string, string?> _environment;
-    private IShopServers? _servers;
+    private readonly LocalShop _shop;
+    private LocalDeployment? _servers;
 
-    private ShopUnderTest(string directory, IReadOnlyList<RedisNode> nodes, string connectionString, Func<RedisNode, int>? busPort,
-        Durability durability, int partitions)
+    private ShopUnderTest(
+        string directory, IReadOnlyList<RedisNode> nodes, Func<RedisNode, int>? busPort, Durability durability, int partitions)
     {
         _directory = directory;
         Partitions = new ShopPartitions(partitions);
-        var logs = Directory.CreateDirectory(Path.Combine(directory, "logs")).FullName;
-        Orders = Create("orders", ShopServices.OrdersApi);
-        Inventory = Create("inventory", ShopServices.InventoryApi);
-        Notifications = Create("notifications", ShopServices.NotificationsWorker);
-        Services = [.. Orders, .. Inventory, .. Notifications];
+        _shop = new LocalShop("", new()
+        {
+            Instances = 2,
+            Bind = SimulatedNetwork.Actual,
+            MailDirectory = Path.Combine(directory, "mail"),
+            LogDirectory = Directory.CreateDirectory(Path.Combine(directory, "logs")).FullName,
+        });
         AllNames = [.. nodes.Select(n => n.Name), .. Services.Select(s => s.Name)];
         foreach (var node in nodes)
         {
-            Network.Add(node.Name, () => _servers?.Find(node.Name) is { IsRunning: true } process ? process.ProcessId : null, node.Port);
+            Network.Add(node.Name, () => _servers?[node] is { IsRunning: true } process ? process.ProcessId : null, node.Port);
             if (busPort is not null)
             {
                 Network.Reach(node.Name, busPort(node));
@@ -52,47 +51,32 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         {
             Network.Add(service.Name, () => service.ProcessId, service.Port);
         }
-        Directory.CreateDirectory(MailDirectory);
-        _environment = ShopServices.Environment(
-            connectionString, Orders.Select(s => s.Address.ToString()), Inventory.Select(s => s.Address.ToString()),
-            MailDirectory);
-        _environment["Redis__Durability"] = durability.ToString();
-        // All customers have the same address. Their common limit for unpaid items must not be what prevents overselling.
-        _environment["Reservations__AlwaysAllowedItems"] = "1000000";
-        // Shorter than the default, because the run ends only after all abandoned reservations have expired.
-        _environment["Reservations__UnplacedOrderTimeout"] = "00:00:20";
-        _environment["Consumer__MinIdle"] = "00:00:05";
+        _shop.Settings.SetAll(SettingsFor(durability));
         // Shorter than the default, so that a one-hour soak test shows whether killed consumers are removed from their groups.
-        _environment["Consumer__ForgetConsumersAfter"] = "00:10:00";
+        _shop.Settings["Consumer__ForgetConsumersAfter"] = "00:10:00";
         // Long enough for the simulated load balancer (Readiness), which checks the instances five times a second.
-        _environment["Drain__For"] = "00:00:02";
-        _environment["Orders__Partitions"] = partitions.ToString(CultureInfo.InvariantCulture);
-
-        ServiceInstance[] Create(string name, string project) =>
-        [
-            .. Enumerable.Range(1, Instances).Select(i => string.Create(CultureInfo.InvariantCulture, $"{name}-{i}"))
-                .Select(n => new ServiceInstance(n, project, PortAllocator.Next(), Path.Combine(logs, n + ".log"))),
-        ];
+        _shop.Settings["Drain__For"] = "00:00:02";
+        _shop.Settings["Orders__Partitions"] = $"{partitions}";
     }
 
-    public IShopServers Servers => _servers ?? throw new InvalidOperationException("Redis has not been started.");
+    public LocalDeployment Servers => _servers ?? throw new InvalidOperationException("Redis has not been started.");
 
-    public LocalRedis Redis => ((SentinelServers)Servers).Redis;
+    public LocalRedis Redis => (LocalRedis)Servers;
 
-    public LocalCluster Cluster => ((ClusterServers)Servers).Cluster;
+    public LocalCluster Cluster => (LocalCluster)Servers;
 
-    public bool IsCluster => Servers is ClusterServers;
+    public bool IsCluster => Servers is LocalCluster;
 
     public SimulatedNetwork Network { get; } = new();
 
-    public IReadOnlyList<ServiceInstance> Orders { get; }
+    public IReadOnlyList<ServiceInstance> Orders => _shop.Orders;
 
-    public IReadOnlyList<ServiceInstance> Inventory { get; }
+    public IReadOnlyList<ServiceInstance> Inventory => _shop.Inventory;
 
-    public IReadOnlyList<ServiceInstance> Notifications { get; }
+    public IReadOnlyList<ServiceInstance> Notifications => _shop.Notifications;
 
     /// <summary>Gets all service instances.</summary>
-    public IReadOnlyList<ServiceInstance> Services { get; }
+    public IReadOnlyList<ServiceInstance> Services => _shop.Services;
 
     /// <summary>Gets the names of all processes.</summary>
     public IReadOnlyList<string> AllNames { get; }
@@ -100,7 +84,18 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     /// <summary>Gets the partitions of the shop's keys.</summary>
     public ShopPartitions Partitions { get; }
 
-    public string MailDirectory => Path.Combine(_directory, "mail");
+    public string MailDirectory => _shop.MailDirectory;
+
+    /// <summary>Returns the settings that the services need in every run with faults.</summary>
+    public static Dictionary<string, string?> SettingsFor(Durability durability) => new()
+    {
+        ["Redis__Durability"] = $"{durability}",
+        // All customers have the same address. Their common limit for unpaid items must not be what prevents overselling.
+        ["Reservations__AlwaysAllowedItems"] = "1000000",
+        // Shorter than the default, because the run ends only after all abandoned reservations have expired.
+        ["Reservations__UnplacedOrderTimeout"] = "00:00:20",
+        ["Consumer__MinIdle"] = "00:00:05",
+    };
 
     /// <summary>Starts all processes and waits until they are healthy.</summary>
     /// <param name="directory">The directory for data, logs and emails.</param>
@@ -122,9 +117,8 @@ internal sealed class ShopUnderTest : IAsyncDisposable
                 ServerSettings = s_serverSettings,
             }.ForShop());
             return await StartAsync(
-                new ShopUnderTest(directory, cluster.Nodes, cluster.ConnectionString, cluster.BusPortOf, durability, partitions),
-                async redis => new ClusterServers(await LocalCluster.StartAsync(cluster, redis, cancellationToken: cancellationToken)),
-                cancellationToken);
+                new ShopUnderTest(directory, cluster.Nodes, cluster.BusPortOf, durability, partitions),
+                async redis => await LocalCluster.StartAsync(cluster, redis, cancellationToken), cancellationToken);
         }
         var options = new RedisTopologyOptions
         {
@@ -135,18 +129,16 @@ internal sealed class ShopUnderTest : IAsyncDisposable
         var topology = RedisTopology.Create(on == ShopTopology.Sentinel ? options
             : options with { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways });
         return await StartAsync(
-            new ShopUnderTest(directory, topology.Nodes, topology.ConnectionString, busPort: null, durability, partitions),
-            async redis => new SentinelServers(await LocalRedis.StartAsync(topology, redis, cancellationToken: cancellationToken)),
-            cancellationToken);
+            new ShopUnderTest(directory, topology.Nodes, busPort: null, durability, partitions),
+            async redis => await LocalRedis.StartAsync(topology, redis, cancellationToken), cancellationToken);
     }
 
     private static async Task<ShopUnderTest> StartAsync(
-        ShopUnderTest shop, Func<string, Task<IShopServers>> startAsync, CancellationToken cancellationToken)
+        ShopUnderTest shop, Func<string, Task<LocalDeployment>> startAsync, CancellationToken cancellationToken)
     {
         try
         {
             shop._servers = await startAsync(Path.Combine(shop._directory, "redis"));
-            await shop.StartMissingAsync(cancellationToken);
             await shop.WaitUntilWholeAsync(cancellationToken);
             return shop;
         }
@@ -161,27 +153,21 @@ internal sealed class ShopUnderTest : IAsyncDisposable
     /// Replaces the Sentinels with new ones on other ports. Running services must discover the new Sentinels. Services that start later
     /// receive the new addresses.
     /// </summary>
-    public async Task ReplaceSentinelsAsync(bool reset, CancellationToken cancellationToken)
-    {
-        await Redis.ReplaceSentinelsAsync(
-            sentinel =>
-            {
-                var port = PortAllocator.Next();
-                Network.Reach(sentinel.Name, port);
-                return new RedisAddress(sentinel.Host, port);
-            },
-            reset, cancellationToken: cancellationToken);
-        _environment["ConnectionStrings__redis"] = Redis.Topology.ConnectionString;
-    }
+    public Task ReplaceSentinelsAsync(bool reset, CancellationToken cancellationToken) => Redis.ReplaceSentinelsAsync(
+        sentinel =>
+        {
+            var port = PortAllocator.Next();
+            Network.Reach(sentinel.Name, port);
+            return new RedisAddress(sentinel.Host, port);
+        },
+        reset, cancellationToken);
 
     /// <summary>Starts all processes that are not running.</summary>
     public async Task StartMissingAsync(CancellationToken cancellationToken)
     {
-        await Task.WhenAll(Servers.Nodes.Select(n => Servers[n].StartAsync(cancellationToken: cancellationToken)));
-        foreach (var service in Services)
-        {
-            await service.StartAsync(_environment);
-        }
+        await Servers.StartMissingAsync(cancellationToken);
+        _shop.Settings[LocalShop.RedisSetting] = Servers.ConnectionString;
+        await Task.WhenAll(Services.Select(service => service.LaunchAsync()));
     }
 
     /// <summary>Waits until all Redis nodes and services are healthy. Like a supervisor, restarts processes that have exited.</summary>
@@ -198,7 +184,7 @@ internal sealed class ShopUnderTest : IAsyncDisposable
             while (true)
             {
                 await StartMissingAsync(bound.Token);
-                if (await MissingAsync(bound.Token) is not { } now)
+                if (await MissingAsync(Servers, Services, bound.Token) is not { } now)
                 {
                     return;
                 }
@@ -220,20 +206,19 @@ internal sealed class ShopUnderTest : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await Task.WhenAll(Services.Select(s => s.DisposeAsync().AsTask()));
-        if (_servers is not null)
-        {
-            await _servers.DisposeAsync();
-        }
+        await _shop.DisposeAsync();
+        await (_servers?.DisposeAsync() ?? default);
         await Network.DisposeAsync();
     }
 
-    private async Task<string?> MissingAsync(CancellationToken cancellationToken)
+    /// <summary>Returns null if all servers and services are healthy; otherwise, a description of the first problem.</summary>
+    public static async Task<string?> MissingAsync(
+        LocalDeployment servers, IEnumerable<ServiceInstance> services, CancellationToken cancellationToken)
     {
         try
         {
-            var missing = await Servers.MissingAsync(cancellationToken);
-            foreach (var service in Services)
+            var missing = await servers.MissingAsync(cancellationToken);
+            foreach (var service in services)
             {
                 missing ??= await service.MissingAsync(cancellationToken);
             }

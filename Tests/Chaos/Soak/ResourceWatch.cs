@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Chaos.Shop;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Chaos.Soak;
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.Configuration;

@@ -24,7 +24,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
             process.Thaw();
             await process.StartAsync();
         }
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
     }
 
     public Task DisposeAsync() => Task.CompletedTask;
@@ -149,7 +149,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
             output.WriteLine(
                 $"writes delayed by at most {result.Paused.TotalMilliseconds:0} ms, agreed after {result.Elapsed.TotalMilliseconds:0} ms");
             await Eventually.TrueAsync(() => loads.Zip(counts).All(l => l.First.Succeeded > l.Second + 50), "new writes are accepted", s_bound);
-            await redis.Cluster.WaitUntilWholeAsync();
+            await redis.Cluster.WaitUntilCompleteAsync();
         }
 
         foreach (var load in loads)

@@ -62,14 +62,14 @@ public sealed class ClusterTopologyTests
     [Fact]
     public async Task A_cluster_with_a_password_is_formed_connected_to_and_goes_on_with_its_data_after_a_restart_of_all_nodes()
     {
-        var directory = Directory.CreateTempSubdirectory("aspire-redis-").FullName;
+        using var directory = new TemporaryDirectory();
         var topology = RedisClusterTopology.Create(new() { Password = "secret", ReplicasPerPrimary = 0 });
-        await using (var first = await LocalCluster.StartAsync(topology, directory))
+        await using (var first = await LocalCluster.StartAsync(topology, directory.Path))
         {
             await using var client = await TestClient.ConnectAsync(first.Topology.ConnectionString);
             await client.Deployment.RunAsync("kept", d => d.StringSetAsync("kept", "1"), repeatable: true);
         }
-        await using var again = await LocalCluster.StartAsync(topology, directory, deleteDirectory: true);
+        await using var again = await LocalCluster.StartAsync(topology, directory.Path);
         await using var other = await TestClient.ConnectAsync(again.Topology.ConnectionString);
         await Eventually.TrueAsync(
             async () => await other.Deployment.RunAsync("kept", d => d.StringGetAsync("kept"), repeatable: true) == "1",

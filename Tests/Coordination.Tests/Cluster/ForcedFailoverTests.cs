@@ -23,7 +23,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     [Fact]
     public async Task A_replica_takes_the_place_of_a_primary_that_was_killed_before_the_cluster_finds_it_silent()
     {
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
         await using var one = await TestClient.ConnectAsync(Forced);
         // Uses two clients, both of which request the failover.
         await using var other = await TestClient.ConnectAsync(Forced);
@@ -46,14 +46,14 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
         before = durable.Succeeded;
         await Eventually.TrueAsync(() => durable.Succeeded > before + 50, "a replica acknowledges writes again", s_bound);
         Assert.Null(await durable.CheckAsync(one));
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
     }
 
     [Trait("Category", "Long")]
     [Fact]
     public async Task A_primary_that_is_frozen_is_left_to_the_cluster()
     {
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
         await using var client = await TestClient.ConnectAsync(Forced);
         var tag = Tags.OfAll(redis.Cluster)[1];
         await using var plain = new CountingLoad(client, $"frozen:{tag}");
@@ -73,7 +73,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     [Fact]
     public async Task A_primary_that_refuses_this_process_alone_keeps_its_place()
     {
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
         var tag = Tags.OfAll(redis.Cluster)[2];
         var primary = await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag));
         var options = ConfigurationOptions.Parse(redis.Cluster.Topology.PlainConnectionString);
@@ -94,7 +94,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     [Fact]
     public async Task A_living_primary_that_is_replaced_by_force_loses_nothing_that_a_replica_has_acknowledged()
     {
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
         var tag = Tags.OfAll(redis.Cluster)[1];
@@ -110,7 +110,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
         var before = durable.Succeeded;
         await Eventually.TrueAsync(() => durable.Succeeded > before + 50, "the former primary acknowledges writes as a replica", s_bound);
         Assert.Null(await durable.CheckAsync(client));
-        await redis.Cluster.WaitUntilWholeAsync();
+        await redis.Cluster.WaitUntilCompleteAsync();
     }
 
     [Theory]

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination.Tests.Support;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;

@@ -57,8 +57,7 @@ public sealed class TlsTests
     public async Task A_cluster_is_followed_over_TLS_and_its_nodes_send_each_other_keys()
     {
         await using var cluster = await LocalCluster.StartAsync(
-            RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates, ServerSettings = ["appendfsync no"] }),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+            RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates, ServerSettings = ["appendfsync no"] }));
         await using var client = await TestClient.ConnectAsync(cluster.Topology.ConnectionString);
         await using var writer = client.CreateWriter();
         foreach (var tag in Tags.OfAll(cluster))
@@ -81,8 +80,7 @@ public sealed class TlsTests
             RedisClusterTopology.Create(new()
             {
                 Tls = tls, ReplicasPerPrimary = 0, ServerSettings = ["appendfsync no", "cluster-announce-hostname localhost"],
-            }),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+            }));
         // Replaces the certificate after the cluster was formed, because the tools that form the cluster connect by IP address.
         TestRunTls.Authority.Write(directory.Path, ["localhost"]);
         foreach (var node in cluster.Topology.Nodes)

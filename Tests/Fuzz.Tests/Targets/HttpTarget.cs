@@ -1,6 +1,9 @@
 using System.Net.Sockets;
 using System.Text;
 using AspireRedis.Harness;
+using AspireRedis.Shop.Tests.Support;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Fuzzing.Targets;
 
@@ -11,7 +14,10 @@ namespace AspireRedis.Fuzzing.Targets;
 internal abstract class HttpTarget : IFuzzTarget
 {
     // Both targets share the services, because Orders.Api calls Inventory.Api.
-    private static readonly Lazy<ShopHost> s_shop = new(() => ShopHost.StartAsync().GetAwaiter().GetResult());
+    private static readonly Lazy<LocalShop> s_shop = new(() => StartAsync().GetAwaiter().GetResult());
+
+    // Keeps the server running. It exits if the garbage collector closes the pipe to its watchdog.
+    private static OwnServers? s_redis;
 
     public abstract string Name { get; }
 
@@ -34,7 +40,18 @@ internal abstract class HttpTarget : IFuzzTarget
         Check(stream);
     }
 
-    protected abstract int PortIn(ShopHost shop);
+    protected abstract int PortIn(LocalShop shop);
+
+    /// <summary>Starts both services with their own Redis server. They run until the process exits.</summary>
+    private static async Task<LocalShop> StartAsync()
+    {
+        s_redis = await OwnServers.StartAsync();
+        // Logs nothing, because the log of millions of requests would fill the memory.
+        var shop = new LocalShop(s_redis.ConnectionString,
+            HostedService.Options(services => services.RemoveAll<ILoggerProvider>()) with { MailDirectory = s_redis.Redis.Directory });
+        await Task.WhenAll(shop.Inventory[0].StartAsync(), shop.Orders[0].StartAsync());
+        return shop;
+    }
 
     private static void Check(NetworkStream stream)
     {
@@ -67,7 +84,7 @@ internal sealed class OrdersHttpTarget : HttpTarget
 {
     public override string Name => "http-orders";
 
-    protected override int PortIn(ShopHost shop) => shop.OrdersPort;
+    protected override int PortIn(LocalShop shop) => shop.Orders[0].Port;
 }
 
 /// <summary>HTTP requests to Inventory.Api.</summary>
@@ -75,5 +92,5 @@ internal sealed class InventoryHttpTarget : HttpTarget
 {
     public override string Name => "http-inventory";
 
-    protected override int PortIn(ShopHost shop) => shop.InventoryPort;
+    protected override int PortIn(LocalShop shop) => shop.Inventory[0].Port;
 }

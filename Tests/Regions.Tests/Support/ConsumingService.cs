@@ -1,6 +1,8 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions.Tests.Support;
 
@@ -13,10 +15,10 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
     private TaskCompletionSource? _held;
     private int _next;
 
-    public ConsumingService(RegionClient client, CapturedLog log)
+    public ConsumingService(RegionClient client, LogLines log)
     {
         _client = client;
-        _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this).AddSingleton(log.For<ConsumerGroup>())
+        _services = new ServiceCollection().AddSingleton(client.Redis).AddSingleton(this).AddSingleton(log.CreateLogger<ConsumerGroup>())
             .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
             .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
             .Services.BuildServiceProvider();

@@ -1,4 +1,6 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
@@ -50,9 +52,9 @@ internal sealed class RegionClient : IAsyncDisposable
         }
     }
 
-    public static async Task<RegionClient> ConnectAsync(TwoRegions regions, string region, CapturedLog? log = null)
+    public static async Task<RegionClient> ConnectAsync(TwoRegions regions, string region, LogLines? log = null)
     {
-        var monitor = new RegionMonitor(regions.OptionsFor(region), logger: log?.For<RegionMonitor>());
+        var monitor = new RegionMonitor(regions.OptionsFor(region), logger: log?.CreateLogger<RegionMonitor>());
         var options = ConfigurationOptions.Parse(regions[region].Topology.ConnectionString);
         options.AbortOnConnectFail = false;
         options.ConnectTimeout = 500;

@@ -1,8 +1,10 @@
+using AspireRedis.Harness;
 using AspireRedis.Inventory;
 using AspireRedis.Notifications;
 using AspireRedis.Orders;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Mvc.Testing;
+using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -10,45 +12,40 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>Runs a service in the test process on a real port. This is much faster than starting a child process.</summary>
-internal sealed class HostedService : IAsyncDisposable
+/// <remarks>This class is not in the harness, because every project that uses the harness would then have to build the shop.</remarks>
+internal sealed class HostedService(string project, IAsyncDisposable factory, IServiceProvider services, LogLines log)
+    : RunningService(project)
 {
-    private readonly IAsyncDisposable _factory;
-    private readonly CancellationToken _stopped;
+    private readonly CancellationToken _stopped = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopped;
 
-    private HostedService(IAsyncDisposable factory, IServiceProvider services, LogLines log)
+    public IServiceProvider Services => services;
+
+    public LogLines Log => log;
+
+    public override bool HasExited => _stopped.IsCancellationRequested;
+
+    public override string Output
+        => string.Join('\n', log.Lines.Select(line => $"{line.Category}: {line.Text}\n{line.Exception}".TrimEnd()));
+
+    /// <summary>Returns the options for a <see cref="LocalShop"/> whose services run in the test process.</summary>
+    /// <param name="configure">Replaces or adds dependencies of each service.</param>
+    public static LaunchOptions Options(Action<IServiceCollection>? configure = null) => new()
     {
-        _factory = factory;
-        Services = services;
-        _stopped = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopped;
-        Log = log;
-    }
-
-    public IServiceProvider Services { get; }
-
-    public LogLines Log { get; }
-
-    /// <summary>Gets whether the service stopped on its own, for example because of invalid settings.</summary>
-    public bool HasStopped => _stopped.IsCancellationRequested;
-
-    /// <param name="project">A project name from <see cref="Harness.ShopServices"/>.</param>
-    /// <param name="environment">The environment variables that the service would receive as a separate process.</param>
-    /// <param name="configure">Configures the host after the environment variables have been applied.</param>
-    public static Task<HostedService> StartAsync(
-        string project, IReadOnlyDictionary<string, string?> environment, Action<IWebHostBuilder>? configure = null)
         // Uses another thread, because the factory blocks until the host has started.
-        => Task.Run(() => project switch
+        InProcess = (project, environment) => Task.Run(() => project switch
         {
-            ShopSystem.InventoryApi => StartAsync<InventoryApi>(environment, configure),
-            ShopSystem.OrdersApi => StartAsync<OrdersApi>(environment, configure),
-            ShopSystem.NotificationsWorker => StartAsync<NotificationsWorker>(environment, configure),
+            ShopServices.InventoryApi => StartAsync<InventoryApi>(project, environment, configure),
+            ShopServices.OrdersApi => StartAsync<OrdersApi>(project, environment, configure),
+            ShopServices.NotificationsWorker => StartAsync<NotificationsWorker>(project, environment, configure),
             _ => throw new ArgumentException($"Unknown service '{project}'.", nameof(project)),
-        });
+        }),
+    };
 
     /// <summary>Stops the service in the same way as SIGTERM.</summary>
-    public ValueTask DisposeAsync() => _factory.DisposeAsync();
+    public override ValueTask DisposeAsync() => factory.DisposeAsync();
 
-    private static async Task<HostedService> StartAsync<TMarker>(
-        IReadOnlyDictionary<string, string?> environment, Action<IWebHostBuilder>? configure)
+    private static async Task<RunningService> StartAsync<TMarker>(
+        string project, IReadOnlyDictionary<string, string?> environment, Action<IServiceCollection>? configure)
         where TMarker : class
     {
         var log = new LogLines();
@@ -61,13 +58,13 @@ internal sealed class HostedService : IAsyncDisposable
                     name.Replace("ASPNETCORE_", "", StringComparison.Ordinal).Replace("__", ":", StringComparison.Ordinal), value);
             }
             builder.ConfigureLogging(logging => logging.ClearProviders().AddProvider(log));
-            configure?.Invoke(builder);
+            builder.ConfigureTestServices(services => configure?.Invoke(services));
         });
         try
         {
             factory.UseKestrel();
             factory.StartServer();
-            return new HostedService(factory, factory.Services, log);
+            return new HostedService(project, factory, factory.Services, log);
         }
         catch
         {
@@ -75,4 +72,11 @@ internal sealed class HostedService : IAsyncDisposable
             throw;
         }
     }
+}
+
+internal static class HostedInstance
+{
+    /// <summary>Returns a dependency of a service that runs in the test process.</summary>
+    public static T Get<T>(this ServiceInstance instance)
+        where T : notnull => ((HostedService)instance.Running).Services.GetRequiredService<T>();
 }

@@ -10,7 +10,6 @@ using AspireRedis.LocalServers;
 using AspireRedis.Orders.Payments;
 using AspireRedis.Testing;
 using AspireRedis.Topology;
-using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Time.Testing;
 using MimeKit;
@@ -39,9 +38,7 @@ public sealed class ShopSystem : IAsyncDisposable
 
     private static int s_skus;
 
-    private readonly TemporaryDirectory _mails = new();
-    private readonly Dictionary<string, string?> _environment;
-    private readonly ConcurrentBag<ServiceInstance> _instances = [];
+    private readonly LocalShop _shop;
     private readonly ConcurrentDictionary<string, Mail> _parsedMails = [];
     private readonly IAsyncDisposable? _servers;
     private ConnectionMultiplexer? _connection;
@@ -51,18 +48,21 @@ public sealed class ShopSystem : IAsyncDisposable
     private ShopSystem(IAsyncDisposable? servers, string connectionString, IEnumerable<KeyValuePair<string, string?>> settings)
     {
         _servers = servers;
-        OrdersUrl = ShopServices.NewUrl();
-        InventoryUrl = ShopServices.NewUrl();
-        _environment = ShopServices.Environment(connectionString, [OrdersUrl], [InventoryUrl], _mails.Path);
-        // When a test stops an instance, the others must quickly claim its events.
-        _environment["Consumer__MinIdle"] = "00:00:02";
-        foreach (var (name, value) in settings)
+        _shop = new(connectionString, HostedService.Options(services =>
         {
-            _environment[name] = value;
-        }
-        Partitions = ShopPartitions.Parse(_environment.GetValueOrDefault("Orders__Partitions"));
-        Orders = Client(OrdersUrl);
-        Inventory = Client(InventoryUrl);
+            if (_gateway is not null)
+            {
+                services.AddSingleton<IPaymentGateway>(_gateway);
+            }
+            if (_memory is not null)
+            {
+                services.UseInMemoryRedis(_memory);
+            }
+        }));
+        // When a test stops an instance, the others must quickly claim its events.
+        _shop.Settings["Consumer__MinIdle"] = "00:00:02";
+        _shop.Settings.SetAll(settings);
+        Partitions = ShopPartitions.Parse(_shop.Settings.GetValueOrDefault("Orders__Partitions"));
     }
 
     public LocalRedis Redis => (LocalRedis)_servers!;
@@ -73,21 +73,15 @@ public sealed class ShopSystem : IAsyncDisposable
 
     public ShopPartitions Partitions { get; }
 
-    public string OrdersUrl { get; }
+    public HttpClient Orders => OrdersInstance.Http;
 
-    public string InventoryUrl { get; }
+    public HttpClient Inventory => InventoryInstance.Http;
 
-    /// <summary>Gets the client for the service at <see cref="OrdersUrl"/>.</summary>
-    public HttpClient Orders { get; }
+    public ServiceInstance OrdersInstance => _shop.Orders[0];
 
-    /// <summary>Gets the client for the service at <see cref="InventoryUrl"/>.</summary>
-    public HttpClient Inventory { get; }
+    public ServiceInstance InventoryInstance => _shop.Inventory[0];
 
-    public ServiceInstance OrdersInstance { get; private set; } = null!;
-
-    public ServiceInstance InventoryInstance { get; private set; } = null!;
-
-    public ServiceInstance WorkerInstance { get; private set; } = null!;
+    public ServiceInstance WorkerInstance => _shop.Notifications[0];
 
     public IDatabase Database => (_connection ?? throw new InvalidOperationException("This shop has no Redis.")).GetDatabase();
 
@@ -120,13 +114,8 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <param name="settings">Additional environment variables for all services.</param>
     public static async Task<ShopSystem> StartOnClusterAsync(params IEnumerable<KeyValuePair<string, string?>> settings)
     {
-        var cluster = await LocalCluster.StartAsync(
-            // Disables fsync, which would slow down other tests. Data in the page cache survives a killed process anyway.
-            RedisClusterTopology.Create(
-                new RedisClusterOptions { NodeTimeout = TimeSpan.FromSeconds(1), ServerSettings = ["appendfsync no"] }.ForShop()),
-            Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
-        var shop = new ShopSystem(cluster, cluster.Topology.ConnectionString, settings);
-        return await StartAsync(shop, cluster.Topology.PlainConnectionString);
+        var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(ClusterFixture.QuickOptions.ForShop()));
+        return await StartAsync(new ShopSystem(cluster, cluster.ConnectionString, settings), cluster.Topology.PlainConnectionString);
     }
 
     /// <summary>Starts the shop on the imitation of a managed service, with nothing but its connection string.</summary>
@@ -139,8 +128,7 @@ public sealed class ShopSystem : IAsyncDisposable
     private static async Task<ShopSystem> StartAsync(
         RedisTopologyOptions topology, ManualGateway? gateway, IEnumerable<KeyValuePair<string, string?>> settings)
     {
-        var redis = await LocalRedis.StartAsync(
-            RedisTopology.Create(topology.ForShop()), Directory.CreateTempSubdirectory("aspire-redis-").FullName, deleteDirectory: true);
+        var redis = await LocalRedis.StartAsync(RedisTopology.Create(topology.ForShop()));
         var connectionString = redis.Topology.ConnectionString;
         return await StartAsync(new ShopSystem(redis, connectionString, settings) { _gateway = gateway }, connectionString);
     }
@@ -155,7 +143,7 @@ public sealed class ShopSystem : IAsyncDisposable
                 RedisConnectionDefaults.Apply(options);
                 shop._connection = await ConnectionMultiplexer.ConnectAsync(options);
             }
-            await Task.WhenAll(shop.StartInventoryAsync(), shop.StartOrdersAsync(), shop.StartWorkerAsync());
+            await shop._shop.StartAsync();
             return shop;
         }
         catch
@@ -170,25 +158,13 @@ public sealed class ShopSystem : IAsyncDisposable
 
     public static string NewOrderId() => Guid.CreateVersion7().ToString("N");
 
-    /// <summary>Starts or restarts the instance that the other services use.</summary>
-    public async Task StartInventoryAsync(params IEnumerable<KeyValuePair<string, string?>> settings)
-        => InventoryInstance = await StartAsync(InventoryApi, InventoryUrl, settings);
-
-    /// <inheritdoc cref="StartInventoryAsync"/>
-    public async Task StartOrdersAsync(params IEnumerable<KeyValuePair<string, string?>> settings)
-        => OrdersInstance = await StartAsync(OrdersApi, OrdersUrl, settings);
-
-    /// <inheritdoc cref="StartInventoryAsync"/>
-    public async Task StartWorkerAsync(params IEnumerable<KeyValuePair<string, string?>> settings)
-        => WorkerInstance = await StartAsync(NotificationsWorker, ShopServices.NewUrl(), settings);
-
     /// <summary>Starts an additional instance of a service, with settings that override the common ones.</summary>
     public Task<ServiceInstance> StartAnotherAsync(string project, params IEnumerable<KeyValuePair<string, string?>> settings)
-        => StartAsync(project, ShopServices.NewUrl(), settings);
+        => _shop.StartAnotherAsync(project, settings);
 
     /// <summary>Starts an additional instance of a service in a separate process, so that a test can kill it.</summary>
     public Task<ServiceInstance> StartProcessAsync(string project, params IEnumerable<KeyValuePair<string, string?>> settings)
-        => StartAsync(project, ShopServices.NewUrl(), settings, asProcess: true);
+        => _shop.StartAnotherAsync(project, settings, asProcess: true);
 
     /// <summary>Creates or replaces a product.</summary>
     public Task<HttpStatusCode> PutProductAsync(string sku, int stock, decimal price = 49.90m, string name = "Chair")
@@ -308,7 +284,7 @@ public sealed class ShopSystem : IAsyncDisposable
     }
 
     /// <summary>Returns all emails in the pickup folder. A repeated email replaces the file of the first one.</summary>
-    public IEnumerable<Mail> ReadMails() => Directory.GetFiles(_mails.Path, "*.eml").Select(file => _parsedMails.GetOrAdd(file, _ =>
+    public IEnumerable<Mail> ReadMails() => Directory.GetFiles(_shop.MailDirectory, "*.eml").Select(file => _parsedMails.GetOrAdd(file, _ =>
     {
         using var mail = MimeMessage.Load(file);
         return new Mail(mail.Headers["X-Order-Id"]!, mail.MessageId!, mail.To.Mailboxes.Single().Address, mail.Subject!, mail.TextBody!);
@@ -423,23 +399,16 @@ public sealed class ShopSystem : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        // Stops all instances in parallel, because each may take a while.
-        await Task.WhenAll(_instances.Select(instance => instance.DisposeAsync().AsTask()));
+        await _shop.DisposeAsync();
         if (_connection is not null)
         {
             await _connection.CloseAsync(allowCommandsToComplete: false);
         }
-        var refused = await RefusedCommands.OfAsync(
-            (_servers as LocalRedis)?.Processes.Values ?? (_servers as LocalCluster)?.Processes.Values ?? []);
+        var refused = await RefusedCommands.OfAsync((_servers as LocalDeployment)?.Processes.Values ?? []);
         await (_servers?.DisposeAsync() ?? default);
-        Orders.Dispose();
-        Inventory.Dispose();
-        _mails.Dispose();
         // Missing permissions are often detected only here, because services just log the failed command or retry it.
         Assert.True(refused.Count == 0, string.Join('\n', refused));
     }
-
-    private static HttpClient Client(string url) => ShopKeys.NewClient(new Uri(url), LongBound);
 
     private Partitions PartitionsOf(string stream) => stream == OverdueReservations ? Partitions.Products : Partitions.Orders;
 
@@ -466,28 +435,4 @@ public sealed class ShopSystem : IAsyncDisposable
     // In production, the endpoint for the payment provider's reports does the same.
     private Task ReportPaymentAsync(string orderId, bool isAuthorised)
         => OrdersInstance.Get<IEventPublisher>().PublishAsync(new AspireRedis.Orders.PaymentResult(orderId, isAuthorised));
-
-    private async Task<ServiceInstance> StartAsync(
-        string project, string url, IEnumerable<KeyValuePair<string, string?>> settings, bool asProcess = false)
-    {
-        var environment = ShopServices.OfInstance(_environment, project, url);
-        foreach (var (name, value) in settings)
-        {
-            environment[name] = value;
-        }
-        var instance = await ServiceInstance.StartAsync(project, environment, Client(url), asProcess,
-            host => host.ConfigureTestServices(services =>
-            {
-                if (_gateway is not null)
-                {
-                    services.AddSingleton<IPaymentGateway>(_gateway);
-                }
-                if (_memory is not null)
-                {
-                    services.UseInMemoryRedis(_memory);
-                }
-            }));
-        _instances.Add(instance);
-        return instance;
-    }
 }

@@ -28,8 +28,7 @@ public static class Round
     public static async Task<RoundResult> RunAsync(LockSystem system, int seed, TimeSpan time, string directory)
     {
         Directory.CreateDirectory(directory);
-        await using var redis = await LocalRedis.StartAsync(
-            RedisTopology.Create(system.Redis), Directory.CreateTempSubdirectory("lock-history-").FullName, deleteDirectory: true);
+        await using var redis = await LocalRedis.StartAsync(RedisTopology.Create(system.Redis));
         // The addresses for replacement Sentinels. Clients receive the old and the new addresses, because a client may start after the
         // replacement.
         var spare = RedisTopology.Create(system.Redis).Sentinels;
