@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using StackExchange.Redis;
@@ -26,7 +27,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
         await Task.WhenAll(Enumerable.Range(0, 6).Select(async commands =>
         {
             var subscription = Subscribe($"retry:{commands}");
-            await using var proxy = new CrashProxy(connectionString, subscription.Stream);
+            using var proxy = new FaultyProxy(connectionString);
             var failed = false;
             var behindProxy = subscription with { ConnectionString = $"{proxy.ConnectionString},abortConnect=false,connectTimeout=1000" };
             await using var first = new Consumer(loop, behindProxy, _ =>
@@ -36,7 +37,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
                     return Task.CompletedTask;
                 }
                 failed = true;
-                proxy.Arm(commands);
+                proxy.CrashAfter(commands, subscription.Stream);
                 throw new InvalidOperationException("the first time");
             });
             await AppendAsync(connection, subscription, 0, 1);

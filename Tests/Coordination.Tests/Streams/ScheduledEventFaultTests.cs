@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Tests.Conformance;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
@@ -20,8 +19,8 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Task.WhenAll(Enumerable.Range(0, 250).Select(
             n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), TimeSpan.Zero, $"event-{n}")));
-        await using var proxy = new CrashProxy(redis.ConnectionString, topic.Key);
-        proxy.Arm(commands);
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        proxy.CrashAfter(commands, topic.Key);
         await using var dying = await TestClient.ConnectAsync(proxy.ConnectionString);
         await using var victim = new RunningGroup<Numbered>(dying, topic, new() { Group = "victim" });
         await proxy.Crashed.WaitAsync(TimeSpan.FromSeconds(30));

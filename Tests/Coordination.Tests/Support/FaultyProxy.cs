@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -7,7 +8,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
-/// <summary>A proxy in front of one server that loses a reply or delays a request. Disposing it makes the server unreachable.</summary>
+/// <summary>
+/// A proxy in front of one server that loses a reply, delays a request, or simulates a crash of its client between two commands. Disposing
+/// it makes the server unreachable.
+/// </summary>
 /// <remarks>Clients connect without TLS, because the proxy reads their requests. The proxy itself uses TLS if Redis does.</remarks>
 internal sealed class FaultyProxy : IDisposable
 {
@@ -15,7 +19,9 @@ internal sealed class FaultyProxy : IDisposable
     private readonly CancellationTokenSource _closed = new();
     private readonly ConfigurationOptions _server;
     private readonly ConcurrentQueue<TcpClient> _clients = new();
+    private readonly TaskCompletionSource _crashed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Fault? _fault;
+    private Crash? _crash;
 
     public FaultyProxy(string connectionString)
     {
@@ -27,6 +33,9 @@ internal sealed class FaultyProxy : IDisposable
 
     public string ConnectionString { get; }
 
+    /// <summary>Gets the task that completes when <see cref="CrashAfter"/> has disconnected the client.</summary>
+    public Task Crashed => _crashed.Task;
+
     /// <summary>
     /// Forwards the next request that contains a text, and drops its reply. Then calls <paramref name="meanwhile"/>, and closes the
     /// connection. The server must already have the script in its cache.
@@ -37,6 +46,12 @@ internal sealed class FaultyProxy : IDisposable
     /// <summary>Holds the next request that contains a text until <paramref name="until"/> completes.</summary>
     /// <returns>A task that completes when the request has reached the proxy.</returns>
     public Task Delay(string text, Task until) => Arm(new Fault(text, until, null));
+
+    /// <summary>
+    /// Forwards a number of commands that name a stream. Then closes all connections and accepts no new ones. Commands that only read new
+    /// entries do not count, because their number varies from run to run.
+    /// </summary>
+    public void CrashAfter(int commands, string stream) => Volatile.Write(ref _crash, new Crash(commands, stream));
 
     /// <summary>Closes the clients' current connections. A delayed request still reaches the server afterwards.</summary>
     public void DisconnectClients()
@@ -82,10 +97,14 @@ internal sealed class FaultyProxy : IDisposable
 
         async Task RequestsAsync()
         {
-            var buffer = new byte[64 * 1024];
+            var (buffer, unsent) = (new byte[64 * 1024], "");
             for (int read; (read = await toClient.ReadAsync(buffer, _closed.Token)) > 0;)
             {
-                if (_fault is { } fault && Encoding.Latin1.GetString(buffer, 0, read).Contains(fault.Text, StringComparison.Ordinal)
+                // Latin-1 maps each byte to one character and back.
+                unsent += Encoding.Latin1.GetString(buffer, 0, read);
+                var (length, isCrashed) = Forwardable(unsent);
+                (var commands, unsent) = (unsent[..length], unsent[length..]);
+                if (_fault is { } fault && commands.Contains(fault.Text, StringComparison.Ordinal)
                     && Interlocked.CompareExchange(ref _fault, null, fault) == fault)
                 {
                     if (fault.Delay is null)
@@ -98,7 +117,13 @@ internal sealed class FaultyProxy : IDisposable
                         await fault.Delay;
                     }
                 }
-                await toServer.WriteAsync(buffer.AsMemory(0, read));
+                await toServer.WriteAsync(Encoding.Latin1.GetBytes(commands));
+                if (isCrashed)
+                {
+                    Dispose();
+                    _crashed.TrySetResult();
+                    return;
+                }
             }
         }
 
@@ -116,6 +141,47 @@ internal sealed class FaultyProxy : IDisposable
                 await toClient.WriteAsync(buffer.AsMemory(0, read));
             }
         }
+    }
+
+    /// <summary>Returns the length of the complete commands that may reach the server, and whether the client crashes after them.</summary>
+    private (int Length, bool IsCrashed) Forwardable(string requests)
+    {
+        var (length, at) = (0, 0);
+        // A command has the format *COUNT $LENGTH ARGUMENT ..., with a line break after each part.
+        while (NextNumber() is { } count)
+        {
+            List<string> command = [];
+            while (command.Count < count && NextNumber() is { } size && at + size + 2 <= requests.Length)
+            {
+                command.Add(requests.Substring(at, size));
+                at += size + 2;
+            }
+            if (command.Count < count)
+            {
+                break;
+            }
+            if (Volatile.Read(ref _crash)?.Stops(command) is true)
+            {
+                return (length, true);
+            }
+            length = at;
+        }
+        return (length, false);
+
+        int? NextNumber()
+        {
+            var (start, end) = (at, requests.IndexOf("\r\n", at, StringComparison.Ordinal));
+            at = end + 2;
+            return end < 0 ? null : int.Parse(requests.AsSpan()[(start + 1)..end], CultureInfo.InvariantCulture);
+        }
+    }
+
+    private sealed class Crash(int commands, string stream)
+    {
+        private int _left = commands;
+
+        public bool Stops(List<string> command)
+            => command.Contains(stream) && command[0] is not ("XREADGROUP" or "XAUTOCLAIM") && Interlocked.Decrement(ref _left) < 0;
     }
 
     private sealed record Fault(string Text, Task? Delay, Func<Task>? Meanwhile)

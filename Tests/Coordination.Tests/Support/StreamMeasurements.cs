@@ -1,52 +1,27 @@
-using System.Collections.Concurrent;
-using System.Diagnostics.Metrics;
-
 namespace AspireRedis.Coordination.Tests.Support;
 
 /// <summary>Records the measurements for one stream.</summary>
-internal sealed class StreamMeasurements : IDisposable
+internal sealed class StreamMeasurements(string stream) : IDisposable
 {
-    private readonly string _stream;
-    private readonly MeterListener _listener = new();
-    private readonly ConcurrentQueue<(string Name, double Value, string? Outcome, string? Partition)> _values = new();
+    private readonly Telemetry _telemetry = new();
 
-    public StreamMeasurements(string stream)
-    {
-        _stream = stream;
-        _listener.InstrumentPublished = (instrument, listener) =>
-        {
-            if (instrument.Meter.Name == CoordinationDiagnostics.Name)
-            {
-                listener.EnableMeasurementEvents(instrument);
-            }
-        };
-        _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Record(instrument, value, tags));
-        _listener.SetMeasurementEventCallback<double>((instrument, value, tags, _) => Record(instrument, value, tags));
-        _listener.Start();
-    }
+    public double Sum(string name, string? outcome = null)
+        => Of(name).Where(m => outcome is null || Equals(m.Tags.GetValueOrDefault("redis.stream.outcome"), outcome)).Sum(m => m.Value);
 
-    public double Sum(string name, string? outcome = null) => _values.Where(v => v.Name == name
-        && (outcome is null || v.Outcome == outcome)).Sum(v => v.Value);
-
-    public int Count(string name) => _values.Count(v => v.Name == name);
+    public int Count(string name) => Of(name).Count();
 
     /// <summary>Returns the current value of a gauge.</summary>
     public double? Last(string name, string? partition = null)
     {
-        var before = _values.Count;
-        _listener.RecordObservableInstruments();
-        return _values.Skip(before).Where(v => v.Name == name && v.Partition == partition).Select(v => (double?)v.Value).LastOrDefault();
+        var before = Count(name);
+        _telemetry.Observe();
+        return Of(name).Skip(before).Where(m => Equals(m.Tags.GetValueOrDefault("messaging.destination.partition.id"), partition))
+            .Select(m => (double?)m.Value).LastOrDefault();
     }
 
-    public void Dispose() => _listener.Dispose();
+    public void Dispose() => _telemetry.Dispose();
 
-    private void Record(Instrument instrument, double value, ReadOnlySpan<KeyValuePair<string, object?>> tags)
-    {
-        var all = tags.ToArray().ToDictionary(t => t.Key, t => t.Value);
-        if (Equals(all.GetValueOrDefault("messaging.destination.name"), _stream))
-        {
-            _values.Enqueue((instrument.Name, value, (string?)all.GetValueOrDefault("redis.stream.outcome"),
-                (string?)all.GetValueOrDefault("messaging.destination.partition.id")));
-        }
-    }
+    private IEnumerable<(double Value, Dictionary<string, object?> Tags)> Of(string name) => _telemetry.Measurements
+        .Where(m => m.Name == name && m.Tags.Contains(new("messaging.destination.name", stream)))
+        .Select(m => (m.Value, m.Tags.ToDictionary()));
 }
