@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Chaos.Faults;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Shop;
@@ -34,69 +33,17 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
     /// <exception cref="ArgumentException">An argument is missing, unknown or out of range. The message contains its name.</exception>
     public static ChaosOptions Parse(IReadOnlyList<string> arguments)
     {
-        int? faults = null;
-        int? partitions = null;
-        IReadOnlyList<FaultKind>? kinds = null;
-        Durability? durability = null;
+        var given = new Arguments(arguments, "--faults --seed --topology --only --rate --durability --partitions --json --plot");
+        var topology = given.Choice("--topology", Enum.GetValues<ShopTopology>()) ?? ShopTopology.Sentinel;
         var options = new ChaosOptions(
-            0, Random.Shared.Next(1, 1_000_000), [], Customers.DefaultRate, Durability.Replica, 1, ShopTopology.Sentinel, null, null);
-        for (var i = 0; i < arguments.Count; i += 2)
-        {
-            var name = arguments[i];
-            string Value() => i + 1 < arguments.Count ? arguments[i + 1] : throw new ArgumentException($"{name} needs a value.");
-            switch (name)
-            {
-                case "--faults":
-                    faults = Number(name, Value(), 1, 10_000);
-                    break;
-                case "--seed":
-                    options = options with { Seed = Number(name, Value(), 0, int.MaxValue) };
-                    break;
-                case "--only":
-                    kinds = [.. Value().Split(',').Select(Kind)];
-                    break;
-                case "--topology":
-                    options = options with
-                    {
-                        Topology = Value() switch
-                        {
-                            "sentinel" => ShopTopology.Sentinel,
-                            "cluster" => ShopTopology.Cluster,
-                            "single" => ShopTopology.Single,
-                            var other => throw new ArgumentException($"--topology must be sentinel, cluster or single, but was '{other}'."),
-                        },
-                    };
-                    break;
-                case "--rate":
-                    options = options with { Rate = Number(name, Value(), 1, 1000) };
-                    break;
-                case "--durability":
-                    durability = Value() switch
-                    {
-                        "replica" => Durability.Replica,
-                        "memory" => Durability.Memory,
-                        var other => throw new ArgumentException($"--durability must be replica or memory, but was '{other}'."),
-                    };
-                    break;
-                case "--partitions":
-                    partitions = Number(name, Value(), 1, 64);
-                    break;
-                case "--json":
-                    options = options with { Json = File(name, Value()) };
-                    break;
-                case "--plot":
-                    options = options with { Plot = File(name, Value()) };
-                    break;
-                default:
-                    throw new ArgumentException($"Unknown option '{name}'.");
-            }
-        }
-        options = options with
-        {
-            Kinds = kinds ?? FaultPlan.AllFaults(options.Topology),
-            Partitions = partitions ?? (options.Topology == ShopTopology.Cluster ? PartitionsOfCluster : 1),
-            Durability = durability ?? (options.Topology == ShopTopology.Single ? Durability.Memory : Durability.Replica),
-        };
+            given.Number("--faults", 1, 10_000) ?? throw new ArgumentException("--faults is missing."),
+            given.Seed(),
+            given.Kinds<FaultKind>() ?? FaultPlan.AllFaults(topology),
+            given.Number("--rate", 1, 1000) ?? Customers.DefaultRate,
+            given.Choice("--durability", Durability.Replica, Durability.Memory)
+                ?? (topology == ShopTopology.Single ? Durability.Memory : Durability.Replica),
+            given.Number("--partitions", 1, 64) ?? (topology == ShopTopology.Cluster ? PartitionsOfCluster : 1),
+            topology, given.File("--json"), given.File("--plot"));
         if (options.Kinds.Except(FaultPlan.Possible(options.Topology)).ToArray() is [var impossible, ..])
         {
             throw new ArgumentException($"--only: {impossible} is not available with --topology {options.Topology.ToString().ToLowerInvariant()}.");
@@ -113,22 +60,6 @@ internal sealed record ChaosOptions(int Faults, int Seed, IReadOnlyList<FaultKin
         {
             throw new ArgumentException("--partitions must be 1 with ClockBehindNaiveConsumer, which reads only one stream.");
         }
-        return options with { Faults = faults ?? throw new ArgumentException("--faults is missing.") };
+        return options;
     }
-
-    internal static int Number(string name, string value, int least, int most)
-        => int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= least && number <= most
-            ? number
-            : throw new ArgumentException($"{name} must be a number from {least} to {most}, but was '{value}'.");
-
-    private static FaultKind Kind(string name)
-        => Enum.GetNames<FaultKind>().Contains(name)
-            ? Enum.Parse<FaultKind>(name)
-            : throw new ArgumentException($"--only: unknown fault '{name}'. Use {string.Join(", ", Enum.GetNames<FaultKind>())}.");
-
-    // Checks the path before the run, so that a typo does not cause an error half an hour later.
-    internal static string File(string name, string value)
-        => value.Length > 0 && Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(value)))
-            ? value
-            : throw new ArgumentException($"{name}: the folder of '{value}' does not exist.");
 }

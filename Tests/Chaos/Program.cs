@@ -28,18 +28,9 @@ if (args is ["tool", .. var tool])
     return await CommandLine.RunAsync(tool, StoredShop.CheckAsync);
 }
 
-ChaosOptions options;
-try
-{
-    options = ChaosOptions.Parse(args);
-}
-catch (ArgumentException e)
-{
-    Console.Error.WriteLine($"{e.Message}\n\n{ChaosOptions.Usage}");
-    return 2;
-}
+return await Arguments.RunAsync(() => ChaosOptions.Parse(args), ChaosOptions.Usage, RunAsync);
 
-return await KeptDirectory.RunAsync("aspire-redis-chaos-", async (directory, stopping) =>
+static Task<int> RunAsync(ChaosOptions options) => KeptDirectory.RunAsync("aspire-redis-chaos-", async (directory, stopping) =>
 {
     Console.WriteLine($"{options.Faults} faults, seed {options.Seed}, {options.Topology}, durability {options.Durability}, "
         + $"partitions {options.Partitions}; "

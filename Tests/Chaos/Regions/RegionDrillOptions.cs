@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Regions.Faults;
 using AspireRedis.Coordination;
@@ -61,69 +60,21 @@ internal sealed record RegionDrillOptions(
     /// <exception cref="ArgumentException">An argument is missing, unknown or out of range. The message contains its name.</exception>
     public static RegionDrillOptions Parse(IReadOnlyList<string> arguments)
     {
-        int? promotions = null;
-        int? switches = null;
-        var options = new RegionDrillOptions(0, 0, Customers.DefaultRate, TimeSpan.FromMilliseconds(80), Durability.Replica,
-            Random.Shared.Next(1, 1_000_000), null);
-        for (var i = 0; i < arguments.Count; i += 2)
+        const string Unchecked = "--without-permission-check";
+        var given = new Arguments(
+            arguments, "--promotions --switches --backup-orders --faults --only --rate --latency --durability --seed --json", Unchecked);
+        var (promotions, switches) = (given.Number("--promotions", 0, 1000), given.Number("--switches", 0, 1000));
+        var options = new RegionDrillOptions(0, 0,
+            given.Number("--rate", 1, 1000) ?? Customers.DefaultRate,
+            TimeSpan.FromMilliseconds(given.Number("--latency", 0, 1000) ?? 80),
+            given.Choice("--durability", Durability.Region, Durability.Replica, Durability.Memory) ?? Durability.Replica,
+            given.Seed(), given.File("--json"))
         {
-            var name = arguments[i];
-            if (name == "--without-permission-check")
-            {
-                options = options with { WithoutPermissionCheck = true };
-                i--;
-                continue;
-            }
-            var value = i + 1 < arguments.Count ? arguments[i + 1] : throw new ArgumentException($"{name} needs a value.");
-            switch (name)
-            {
-                case "--promotions":
-                    promotions = Number(name, value, 0, 1000);
-                    break;
-                case "--switches":
-                    switches = Number(name, value, 0, 1000);
-                    break;
-                case "--backup-orders":
-                    options = options with { BackupOrders = Number(name, value, 1, 1_000_000) };
-                    break;
-                case "--faults":
-                    options = options with { Faults = Number(name, value, 1, 1000) };
-                    break;
-                case "--only":
-                    options = options with { FaultKinds = [.. value.Split(',').Select(Kind)] };
-                    break;
-                case "--rate":
-                    options = options with { Rate = Number(name, value, 1, 1000) };
-                    break;
-                case "--latency":
-                    options = options with { Latency = TimeSpan.FromMilliseconds(Number(name, value, 0, 1000)) };
-                    break;
-                case "--durability":
-                    options = options with
-                    {
-                        Durability = value switch
-                        {
-                            "replica" => Durability.Replica,
-                            "region" => Durability.Region,
-                            "memory" => Durability.Memory,
-                            _ => throw new ArgumentException($"--durability must be region, replica or memory, but was '{value}'."),
-                        },
-                    };
-                    break;
-                case "--seed":
-                    options = options with { Seed = Number(name, value, 0, int.MaxValue) };
-                    break;
-                case "--json":
-                    options = options with
-                    {
-                        Json = Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(value))) ? value
-                            : throw new ArgumentException($"{name}: the folder of '{value}' does not exist."),
-                    };
-                    break;
-                default:
-                    throw new ArgumentException($"Unknown option '{name}'.");
-            }
-        }
+            WithoutPermissionCheck = given.Text(Unchecked) is not null,
+            BackupOrders = given.Number("--backup-orders", 1, 1_000_000) ?? 0,
+            Faults = given.Number("--faults", 1, 1000) ?? 0,
+            FaultKinds = given.Kinds<RegionFaultKind>() ?? s_allFaults,
+        };
         var drills = new[] { options.BackupOrders > 0, options.Faults > 0, (promotions ?? switches) is not null };
         if (drills.Count(d => d) > 1)
         {
@@ -139,14 +90,4 @@ internal sealed record RegionDrillOptions(
             // lost.
             : options with { Promotions = losses, Switches = switches ?? (options.WithoutPermissionCheck ? 0 : (losses + 1) / 2) };
     }
-
-    private static RegionFaultKind Kind(string name)
-        => Enum.GetNames<RegionFaultKind>().Contains(name)
-            ? Enum.Parse<RegionFaultKind>(name)
-            : throw new ArgumentException($"--only: unknown fault '{name}'. Use {string.Join(", ", Enum.GetNames<RegionFaultKind>())}.");
-
-    private static int Number(string name, string value, int least, int most)
-        => int.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= least && number <= most
-            ? number
-            : throw new ArgumentException($"{name} must be a number from {least} to {most}, but was '{value}'.");
 }

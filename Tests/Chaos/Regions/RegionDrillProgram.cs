@@ -5,19 +5,11 @@ namespace AspireRedis.Chaos.Regions;
 /// <summary>The program behind <c>eng/region drill</c>.</summary>
 internal static class RegionDrillProgram
 {
-    public static async Task<int> RunAsync(IReadOnlyList<string> arguments)
-    {
-        RegionDrillOptions options;
-        try
-        {
-            options = RegionDrillOptions.Parse(arguments);
-        }
-        catch (ArgumentException e)
-        {
-            Console.Error.WriteLine($"{e.Message}\n\n{RegionDrillOptions.Usage}");
-            return 2;
-        }
-        return await KeptDirectory.RunAsync("aspire-redis-drill-", async (directory, stopping) =>
+    public static Task<int> RunAsync(IReadOnlyList<string> arguments)
+        => Arguments.RunAsync(() => RegionDrillOptions.Parse(arguments), RegionDrillOptions.Usage, RunAsync);
+
+    private static Task<int> RunAsync(RegionDrillOptions options)
+        => KeptDirectory.RunAsync("aspire-redis-drill-", async (directory, stopping) =>
         {
             if (options.BackupOrders > 0)
             {
@@ -47,7 +39,6 @@ internal static class RegionDrillProgram
                 return isGood;
             }
         });
-    }
 
     private static async Task WriteAsync(RegionDrillOptions options, string json, CancellationToken stopping)
     {

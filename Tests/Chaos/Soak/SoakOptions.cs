@@ -28,21 +28,8 @@ internal sealed record SoakOptions(int Minutes, int Rate, int Seed, string? Json
     /// <exception cref="ArgumentException">An argument is unknown or out of range. The message contains its name.</exception>
     public static SoakOptions Parse(IReadOnlyList<string> arguments)
     {
-        var options = new SoakOptions(60, 50, Random.Shared.Next(1, 1_000_000), null, null);
-        for (var i = 0; i < arguments.Count; i += 2)
-        {
-            var name = arguments[i];
-            string Value() => i + 1 < arguments.Count ? arguments[i + 1] : throw new ArgumentException($"{name} needs a value.");
-            options = name switch
-            {
-                "--minutes" => options with { Minutes = ChaosOptions.Number(name, Value(), 1, 1440) },
-                "--rate" => options with { Rate = ChaosOptions.Number(name, Value(), 1, 1000) },
-                "--seed" => options with { Seed = ChaosOptions.Number(name, Value(), 0, int.MaxValue) },
-                "--json" => options with { Json = ChaosOptions.File(name, Value()) },
-                "--plot" => options with { Plot = ChaosOptions.File(name, Value()) },
-                _ => throw new ArgumentException($"Unknown option '{name}'."),
-            };
-        }
-        return options;
+        var given = new Arguments(arguments, "--minutes --rate --seed --json --plot");
+        return new(given.Number("--minutes", 1, 1440) ?? 60, given.Number("--rate", 1, 1000) ?? 50, given.Seed(),
+            given.File("--json"), given.File("--plot"));
     }
 }

@@ -8,19 +8,11 @@ namespace AspireRedis.Chaos.Soak;
 /// <summary>The program behind <c>eng/soak</c>.</summary>
 internal static class SoakProgram
 {
-    public static async Task<int> RunAsync(IReadOnlyList<string> arguments)
-    {
-        SoakOptions options;
-        try
-        {
-            options = SoakOptions.Parse(arguments);
-        }
-        catch (ArgumentException e)
-        {
-            Console.Error.WriteLine($"{e.Message}\n\n{SoakOptions.Usage}");
-            return 2;
-        }
-        return await KeptDirectory.RunAsync("aspire-redis-soak-", async (directory, stopping) =>
+    public static Task<int> RunAsync(IReadOnlyList<string> arguments)
+        => Arguments.RunAsync(() => SoakOptions.Parse(arguments), SoakOptions.Usage, RunAsync);
+
+    private static Task<int> RunAsync(SoakOptions options)
+        => KeptDirectory.RunAsync("aspire-redis-soak-", async (directory, stopping) =>
         {
             Console.WriteLine($"{options.Minutes} minutes, {options.Rate} customers per second, seed {options.Seed}; data and logs in {directory}");
             await using var watch = new ResourceWatch(Console.Out);
@@ -42,7 +34,6 @@ internal static class SoakProgram
             }
             return result.Findings.Count == 0;
         });
-    }
 
     /// <summary>
     /// Returns faults of all kinds. Only the second instance of each service is killed, so that a leak in the first instance becomes
