@@ -176,14 +176,15 @@ public sealed class ChildProcess : IDisposable
     {
         lock (_gate)
         {
-            if (_disposed)
+            if (_disposed || _process.HasExited)
             {
                 return;
             }
 
             // Also kills child processes. Otherwise, a Redis process that is saving a snapshot would keep writing to a directory that is
-            // about to be deleted.
-            _process.Kill(entireProcessTree: true);
+            // about to be deleted. Signals the process group if there is one, because .NET reads the state of every thread on the machine
+            // to find the children.
+            _process.Kill(entireProcessTree: !UnixSignal.Send(-Id, UnixSignal.Kill));
             if (!_process.WaitForExit(s_deathBound))
             {
                 throw new TimeoutException($"Process {Id} still exists {s_deathBound.TotalSeconds} s after SIGKILL.");
