@@ -37,13 +37,18 @@ public sealed class TelemetryTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task Commands_show_waiters_lag_pending_entries_and_a_failover()
+    public async Task Sale_command_shows_waiters()
     {
         host.MetricPeaks.Clear();
         Assert.Equal("3 of 50 buyers got one of the 3 sofas.", await host.CommandAsync("orders-api", "sale"));
         await UntilPeakAsync("redis.lock.waiters", 1);
         Assert.Contains("redis.lock.wait.duration", host.MetricPeaks.Keys);
+    }
 
+    [Fact]
+    [Trait("Category", "Long")]
+    public async Task Commands_show_lag_pending_entries_and_a_failover()
+    {
         await DisturbWorkerUntilAsync("stop-consumer", "redis.stream.lag");
         await DisturbWorkerUntilAsync("slow-consumer", "redis.stream.pending");
 

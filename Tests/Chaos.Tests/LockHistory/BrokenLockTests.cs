@@ -9,7 +9,9 @@ namespace AspireRedis.Chaos.Tests.LockHistory;
 
 /// <summary>
 /// Checks that the test harness detects deliberately broken locks. It runs them with the same processes and faults as the correct locks.
+/// <see cref="CheckerTests"/> proves the same for fixed histories.
 /// </summary>
+[Trait("Category", "Long")]
 [Collection(WholeMachineCollection.Name)]
 public sealed class BrokenLockTests(ITestOutputHelper output)
 {
@@ -20,7 +22,6 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     private static readonly TimeSpan s_time = TimeSpan.FromSeconds(8);
 
     [Fact]
-    [Trait("Category", "Long")]
     public Task A_release_that_does_not_compare_the_token() => IsFoundAsync(LockKind.PollingReleaseWithoutComparing, Rule.Exclusion);
 
     [Fact]
@@ -30,11 +31,9 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     public Task Scripts_that_ignore_the_lease() => IsFoundAsync(LockKind.LeaseIgnoredByScripts, Rule.Exclusion, Rule.Fairness);
 
     [Fact]
-    [Trait("Category", "Long")]
     public Task A_holder_that_does_not_notice_that_its_time_is_over() => IsFoundAsync(LockKind.PollingBelievesForEver, Rule.Exclusion);
 
     [Fact]
-    [Trait("Category", "Long")]
     public async Task The_same_polling_lock_without_a_fault_is_found_right()
     {
         using var directory = new TemporaryDirectory();
@@ -43,12 +42,10 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public Task A_promoted_server_whose_clock_is_behind_by_more_than_a_failover_takes()
         => IsFoundAsync(LockSystem.Sentinel, RedisFaultKind.ClockFarBehind, Rule.Tokens);
 
     [Fact]
-    [Trait("Category", "Long")]
     public Task Sentinels_that_are_dead_and_count()
         => IsFoundAsync(LockSystem.Durable, RedisFaultKind.ReplaceSentinelsWithoutReset, Rule.Liveness);
 

@@ -7,6 +7,7 @@ using Xunit.Abstractions;
 namespace AspireRedis.Chaos.Tests.TransactionHistory;
 
 /// <summary>Tests transactions under random faults. For a longer run, use <c>eng/chaos transaction-history</c>.</summary>
+[Trait("Category", "Long")]
 [Collection(WholeMachineCollection.Name)]
 public sealed class TransactionHistoryTests(ITestOutputHelper output)
 {
@@ -22,7 +23,6 @@ public sealed class TransactionHistoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public async Task Transactions_stay_serializable_under_all_faults()
     {
         var verdict = await RunAsync(new(_seed, TransactionRound.AllFaults));
@@ -32,7 +32,6 @@ public sealed class TransactionHistoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public async Task Random_history_reveals_unchecked_reads()
     {
         var verdict = await RunAsync(new(_seed, [RedisFaultKind.LoseReplies], StorageDefect.UncheckedReads));
