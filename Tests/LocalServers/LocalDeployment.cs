@@ -14,7 +14,9 @@ public abstract class LocalDeployment : IAsyncDisposable
     private protected LocalDeployment(string? directory)
     {
         _isTemporary = directory is null;
-        Directory = Path.GetFullPath(directory ?? Path.Combine(Path.GetTempPath(), $"aspire-redis-{Guid.NewGuid():N}"));
+        // ./test sets this variable to a file system in memory. Benchmarks use the disk.
+        var temporary = Environment.GetEnvironmentVariable("REDIS_TEMP_DIRECTORY") ?? Path.GetTempPath();
+        Directory = Path.GetFullPath(directory ?? Path.Combine(temporary, $"aspire-redis-{Guid.NewGuid():N}"));
     }
 
     /// <summary>Gets the path of the directory that contains one directory for each node.</summary>

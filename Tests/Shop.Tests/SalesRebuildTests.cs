@@ -12,7 +12,8 @@ public sealed class SalesRebuildTests
     [Fact]
     public async Task Rebuild_during_a_sale_ends_with_the_live_figures()
     {
-        await using var shop = await ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 }, PartitionedShopSuite.Setting);
+        await using var shop = await ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 },
+            PartitionedShopSuite.Setting, new("Consumer__BatchDelay", "00:00:00"));
         var (quiet, busy) = (await shop.NewProductAsync(stock: 100), await shop.NewProductAsync(stock: 1000));
         await SellAsync(quiet, orders: 5);
         await SellAsync(busy, orders: 10);
