@@ -1,4 +1,4 @@
-# On each push and pull request, ./test; every night, ./test --all with the long tests, and the tests of deploy/compose.
+# On each push and pull request, ./test; every night, ./test --all with the long tests, the tests of deploy/compose, and the benchmarks.
 name: test
 
 on:
@@ -37,3 +37,21 @@ jobs:
           global-json-file: global.json
       # The runner has Docker and can pull the official images. Only root can read the secrets of a deployment.
       - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter ComposeTests
+
+  # Only checks that each suite still runs. The figures of a shared runner mean little.
+  benchmarks:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [availability, capacity, cluster, glue, locks, orders, orders-peer, regions, schedules, streams, transactions]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      # The runner already has Node.js, for the comparisons with npm packages.
+      - run: eng/setup ${{ matrix.suite == 'orders-peer' && '--postgres' || '' }}
+      - run: dotnet run -c Release --project Benchmarks -- ${{ matrix.suite }} --quick
