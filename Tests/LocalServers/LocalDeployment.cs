@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Hosting;
 using AspireRedis.Topology;
 
 namespace AspireRedis.LocalServers;

@@ -94,7 +94,6 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         var claimed = StreamEntryReply.ParseAll(reply[1], (long[])reply[3]!).ToDictionary(entry => entry.Id);
         group.ReportDeleted((string[])reply[2]!);
         var dropped = (string[])reply[0]!;
-        StreamMetrics.Retries.Add(claimed.Count, group.Tags);
         foreach (var entry in due)
         {
             var isClaimed = claimed.TryGetValue(entry.Id, out var redelivered);
@@ -123,5 +122,6 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
                     entry.Id, group.Stream, group.Options.Group);
             }
         }
+        StreamMetrics.Retries.Add(claimed.Count, group.Tags);
     }
 }
