@@ -31,8 +31,8 @@ x-sentinel: &sentinel
   mem_limit: 64m
 
 x-node: &node
-  SERVERS: ${SUBNET:-172.30.55}.11 ${SUBNET:-172.30.55}.12 ${SUBNET:-172.30.55}.13
-  SENTINELS: ${SUBNET:-172.30.55}.21 ${SUBNET:-172.30.55}.22 ${SUBNET:-172.30.55}.23
+  SERVERS: ${SUBNET:-172.16.55}.11 ${SUBNET:-172.16.55}.12 ${SUBNET:-172.16.55}.13
+  SENTINELS: ${SUBNET:-172.16.55}.21 ${SUBNET:-172.16.55}.22 ${SUBNET:-172.16.55}.23
   MAXMEMORY: ${REDIS_MAXMEMORY:-512mb}
   PORT: 6379
 
@@ -101,41 +101,41 @@ services:
   # Sentinel needs fixed addresses, because the name of a container does not resolve while the container is stopped.
   redis-1:
     <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.30.55}.11"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.11"}}
+    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.11"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.11"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-1:/data]
   redis-2:
     <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.30.55}.12"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.12"}}
+    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.12"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.12"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-2:/data]
   redis-3:
     <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.30.55}.13"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.13"}}
+    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.13"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.13"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-3:/data]
   # An additional replica, which starts only with the profile 'replica'.
   redis-4:
     <<: *server
     profiles: [replica]
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.30.55}.14"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.14"}}
+    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.14"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.14"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-4:/data]
 
   sentinel-1:
     <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.30.55}.21"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.21"}}
+    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.21"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.21"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-1:/data]
   sentinel-2:
     <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.30.55}.22"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.22"}}
+    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.22"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.22"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-2:/data]
   sentinel-3:
     <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.30.55}.23"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.30.55}.23"}}
+    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.23"}
+    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.23"}}
     volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-3:/data]
 
   inventory-1: &inventory
@@ -204,7 +204,7 @@ services:
 networks:
   web:
   redis:
-    ipam: {config: [{subnet: "${SUBNET:-172.30.55}.0/24"}]}
+    ipam: {config: [{subnet: "${SUBNET:-172.16.55}.0/24"}]}
 
 volumes:
   redis-1:

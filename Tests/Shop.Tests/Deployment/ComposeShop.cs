@@ -61,10 +61,10 @@ internal sealed class ComposeShop : IAsyncDisposable
 
     /// <summary>Copies the files, and fills in <c>.env</c>.</summary>
     public Task InstallAsync(string settings) => RunAsync($"""
-        for n in $(seq 100 250); do grep -qF 172.30.$n.1 /proc/net/fib_trie || break; done
+        for n in $(seq 100 250); do grep -qF 172.16.$n.1 /proc/net/fib_trie || break; done
         cp -r '{Source}/.' . && cp .env.example .env && cat >>.env <<END
         DOMAIN=localhost
-        SUBNET=172.30.$n
+        SUBNET=172.16.$n
         HTTP_PORT={PortAllocator.Next()}
         HTTPS_PORT={Port}
         BACKUP_DIR={_backups.FullName}
