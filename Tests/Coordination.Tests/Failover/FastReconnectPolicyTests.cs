@@ -22,6 +22,7 @@ public sealed class FastReconnectPolicyTests : IDisposable
     public void A_TLS_handshake_that_is_under_way_is_given_up_after_five_seconds()
     {
         var options = Options(ssl: true);
+        Begin(options, ConnectionType.None).Dispose();
         Begin(options, ConnectionType.Interactive);
 
         Assert.False(options.ReconnectRetryPolicy.ShouldRetry(0, 4000));

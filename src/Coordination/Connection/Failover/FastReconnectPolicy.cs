@@ -61,7 +61,11 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
 
     private void Begin(EndPoint node, ConnectionType type, Socket socket)
     {
-        _attempts[(node, type)] = (socket, Clock.GetTimestamp());
+        // A NodeLink with the same options opens sockets of no type, which say nothing about this client.
+        if (type != ConnectionType.None)
+        {
+            _attempts[(node, type)] = (socket, Clock.GetTimestamp());
+        }
         _given?.Invoke(node, type, socket);
     }
 }
