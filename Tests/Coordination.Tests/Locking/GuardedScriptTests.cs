@@ -100,11 +100,14 @@ public sealed class GuardedScriptTests(DurableWriterTests.Pair redis) : IClassFi
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
         var commands = new RedisCommands(client.Deployment, writer, new DefaultDurability(client.Deployment), client.Leases);
         var replica = redis.Redis[redis.Redis.Topology.Replicas[0]];
+        var writes = await client.CallsAsync("set");
         replica.Freeze();
         try
         {
             await Assert.ThrowsAsync<NotDurableException>(
                 () => commands.EvaluateAsync(RedisScript.FromText("read", "return redis.call('GET', KEYS[1])"), ["read"], []));
+            // Redis promises only that WAIT covers the writes of its own connection.
+            Assert.True(await client.CallsAsync("set") > writes, "The script wrote nothing before WAIT.");
         }
         finally
         {

@@ -81,6 +81,31 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
+    public async Task Free_lease_is_reassigned_to_the_first_waiter()
+    {
+        var keys = LeaseKeys.Of("full:free");
+        await _client.Database.SortedSetAddAsync(keys.Queue, "waiter", 7);
+        await LimitAsync(1);
+
+        await _client.Deployment.EvaluateAsync(
+            RedisScript.Load<LeaseScript>("lease"), [keys.Lease, keys.Queue, keys.Fence], ["reassign", "other", 60_000, 60_000]);
+
+        Assert.Equal("waiter:7", await _client.Database.StringGetAsync(keys.Lease));
+    }
+
+    [Fact]
+    public async Task Single_attempt_reports_the_full_memory_even_if_the_lease_is_held()
+    {
+        await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var held = await other.Leases.AcquireAsync("full:held", s_long);
+        await LimitAsync(1);
+
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => _client.Leases.TryAcquireAsync("full:held"));
+
+        Assert.Equal(RedisErrorKind.OutOfMemory, thrown.Kind);
+    }
+
+    [Fact]
     public async Task A_lease_that_is_shared_is_renewed()
     {
         await using var lease = await _client.SharedLeases.Shared.AcquireAsync("full:shared", s_short);

@@ -358,6 +358,46 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public async Task Waiter_with_a_short_hand_off_timeout_does_not_shorten_the_life_of_the_queue()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("kept:{default}", "somebody", TimeSpan.FromMinutes(1));
+
+        await JoinAsync(client, "kept", "patient", TimeSpan.FromHours(1));
+        await JoinAsync(client, "kept", "impatient", TimeSpan.FromSeconds(1));
+
+        Assert.True(await client.Database.KeyTimeToLiveAsync("kept:{default}:queue") > TimeSpan.FromHours(1));
+    }
+
+    [Fact]
+    public async Task Waiter_that_asks_again_keeps_its_position_and_its_token()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("again:{default}", "somebody", TimeSpan.FromMinutes(1));
+        var first = await JoinAsync(client, "again", "first", s_bound);
+        await JoinAsync(client, "again", "second", s_bound);
+
+        var again = await JoinAsync(client, "again", "first", s_bound);
+
+        Assert.Equal((0, first.QueueToken), (again.QueuePosition, again.QueueToken));
+    }
+
+    [Fact]
+    public async Task Hand_off_is_marked_until_the_waiter_confirms_it_and_gets_its_whole_TTL()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (keys, timeout) = (LeaseKeys.Of("marked"), TimeSpan.FromHours(1));
+        await client.Database.SortedSetAddAsync(keys.Queue, "first", 7);
+        await JoinAsync(client, "marked", "second", timeout);
+        Assert.Equal(["*first", "second"], await client.Database.SortedSetRangeByRankAsync(keys.Queue));
+
+        Assert.True((await JoinAsync(client, "marked", "first", timeout)).WasHandedOff);
+
+        Assert.Equal(["second"], await client.Database.SortedSetRangeByRankAsync(keys.Queue));
+        Assert.True(await client.Database.KeyTimeToLiveAsync(keys.Lease) <= TimeSpan.FromMinutes(1));
+    }
+
+    [Fact]
     public async Task An_attempt_that_is_made_again_finds_what_the_first_one_made()
     {
         await using var server = await OwnServers.StartAsync();
@@ -453,4 +493,11 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
             async () => !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Lease)
                 && !await client.Database.KeyExistsAsync(LeaseKeys.Of(resource).Queue),
             "the lease is released and the queue is deleted");
+
+    private static async Task<AcquireReply> JoinAsync(TestClient client, string name, string owner, TimeSpan handoffTimeout)
+    {
+        var keys = LeaseKeys.Of(name);
+        return AcquireReply.Read(await client.Deployment.EvaluateAsync(RedisScript.Load<LeaseScript>("lease"),
+            [keys.Lease, keys.Queue, keys.Fence], ["acquire", owner, (long)handoffTimeout.TotalMilliseconds, 60_000]));
+    }
 }

@@ -31,6 +31,19 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
         await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("local:{default}"), "the lease is released");
     }
 
+    [Theory]
+    [InlineData("next:8 previous", true)]
+    [InlineData("next:8 other", false)]
+    [InlineData("next:8", false)]
+    public async Task Successor_counts_as_the_holder_while_the_server_still_has_its_predecessor(string holder, bool isHolder)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("succeeded", "previous:7");
+        var script = RedisScript.FromText("check", "--@include is-holder\nreturn is_holder(KEYS[1], ARGV[1]) and 1 or 0");
+
+        Assert.Equal(isHolder, (bool)await client.Deployment.EvaluateAsync(script, ["succeeded"], [holder]));
+    }
+
     [Fact]
     public async Task It_is_lost_at_once_when_the_server_has_given_the_lease_to_another()
     {

@@ -3,6 +3,8 @@ using System.Diagnostics;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
+
 namespace AspireRedis.Coordination.Tests.Locking;
 
 public abstract class SharedLeaseCases(IRedisFixture redis)
@@ -16,6 +18,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis)
     };
     private static readonly LeaseOptions s_once = s_long with { WaitTimeout = TimeSpan.Zero };
     private static readonly RedisScript s_increment = RedisScript.Load<SharedLeaseCases>("guarded-increment");
+    private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits");
 
     [Fact]
     public async Task Those_who_share_hold_it_beside_one_another_and_keep_out_who_wants_it_alone()
@@ -202,6 +205,47 @@ public abstract class SharedLeaseCases(IRedisFixture redis)
     }
 
     [Fact]
+    public async Task Acquire_that_is_repeated_after_a_lost_reply_keeps_the_lease_exclusive()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+        Assert.Equal(1, (int)(await CallAsync(client, "repeated", "acquire", "a.1", "x"))[0]);
+        Assert.Equal(1, (int)(await CallAsync(client, "repeated", "acquire", "a.1", "x"))[0]);
+
+        Assert.Null(await client.SharedLeases.Shared.TryAcquireAsync("repeated", s_once));
+    }
+
+    [Fact]
+    public async Task Expired_lease_is_not_renewed()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await CallAsync(client, "expired", "acquire", "a.1", "x");
+
+        await ExpireAsync(client, "expired");
+
+        Assert.Equal("0", (string?)await CallAsync(client, "expired", "renew", "a.1", "x"));
+    }
+
+    [Fact]
+    public async Task Unconfirmed_hand_off_drops_only_the_waiters_of_the_same_process()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (dead, alive) = (new string('d', 32), new string('a', 32));
+        foreach (var owner in new[] { "holder", $"{dead}.1", $"{dead}.2", $"{alive}.1" })
+        {
+            await CallAsync(client, "unconfirmed", "acquire", owner, "x");
+        }
+        await CallAsync(client, "unconfirmed", "release", "holder", "x");
+
+        await ExpireAsync(client, "unconfirmed");
+
+        // The reply is the time until the next hand-off times out, or 0 if none is pending.
+        Assert.InRange((long)await CallAsync(client, "unconfirmed", "reassign", $"{alive}.1", "x"), 1, 60_000);
+        Assert.Equal(1, (int)(await CallAsync(client, "unconfirmed", "acquire", $"{alive}.1", "x"))[0]);
+        Assert.Equal(0, (long)await CallAsync(client, "unconfirmed", "reassign", $"{alive}.1", "x"));
+    }
+
+    [Fact]
     public async Task Readers_and_writers_of_several_processes_never_meet()
     {
         var clients = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => TestClient.ConnectAsync(redis.ConnectionString)));
@@ -256,6 +300,19 @@ public abstract class SharedLeaseCases(IRedisFixture redis)
             }
             seen = before;
         }
+    }
+
+    /// <summary>Runs one operation of the script, with a TTL and a hand-off timeout of one minute.</summary>
+    private static Task<RedisResult> CallAsync(TestClient client, string name, string operation, string owner, string wanted)
+        => client.Deployment.EvaluateAsync(s_permits,
+            [$"{{{name}}}:shared:holders", $"{{{name}}}:shared:permits", $"{{{name}}}:shared:queue", $"{{{name}}}:shared:fence"],
+            [operation, owner, 60_000, 60_000, wanted, 0, name]);
+
+    /// <summary>Moves the expiry of the only holder into the past.</summary>
+    private static async Task ExpireAsync(TestClient client, string name)
+    {
+        var holders = $"{{{name}}}:shared:holders";
+        await client.Database.SortedSetAddAsync(holders, await client.Database.SortedSetRandomMemberAsync(holders), 0);
     }
 
     private static Task QueuedAsync(TestClient client, string name, int count) => Eventually.TrueAsync(

@@ -19,6 +19,7 @@ public sealed class ChangedLimitTests(RedisFixture redis) : IClassFixture<RedisF
         { Fixed(100, s_minute), Fixed(10, s_minute), 60 },
         { Sliding(10, s_minute, 100), Sliding(10, s_minute, 50), 62 },
         { Sliding(10, s_minute, 100), Sliding(10, s_minute * 2, 200), 121 },
+        { Sliding(10, s_minute, 100), Sliding(10, s_minute * 2, 100), 122 },
         { Sliding(100, s_minute, 10), Sliding(10, s_minute, 1000), 67 },
     };
 

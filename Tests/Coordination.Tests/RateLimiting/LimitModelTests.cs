@@ -223,6 +223,34 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
         }
     }
 
+    [Fact]
+    public void Permits_that_return_within_their_segment_do_not_expire_a_second_time()
+    {
+        var clock = Clock(new SlidingWindowLimit { Policy = "segment", PermitLimit = 10, Window = TimeSpan.FromSeconds(1) });
+        clock.Ask(Start, -3, clock.Ask(Start, 7).Ticket);
+        Assert.Equal(1, clock.Ask(Start + 500_000, 6).Outcome);
+
+        Assert.Equal(4, clock.Ask(Start + 1_200_000, 0).Remaining);
+    }
+
+    [Fact]
+    public void Rejected_caller_retries_when_another_process_has_returned_its_extra_permits()
+    {
+        TimedRateLimit[] limits =
+        [
+            new TokenBucketLimit { Policy = "extra", TokenLimit = 100, TokensPerPeriod = 1 },
+            new FixedWindowLimit { Policy = "extra", PermitLimit = 100, Window = TimeSpan.FromMinutes(1) },
+            new SlidingWindowLimit { Policy = "extra", PermitLimit = 100, Window = TimeSpan.FromMinutes(1) },
+        ];
+        foreach (var limit in limits)
+        {
+            var clock = Clock(limit);
+            Assert.Equal(90, clock.Ask(Start, 1, extraPermits: 50).Remaining);
+            Assert.Equal(1_200_000, clock.Ask(Start, 100).RetryAfter);
+            Assert.InRange(clock.Ask(Start + 2_000_000, 100).RetryAfter, 8_000_000, 60_000_000);
+        }
+    }
+
     private static Gen<List<(long Wait, int Permits)>> Calls()
         => from calls in Gen.Choose(1, 40).SelectMany(n => Gen.ListOf(
                from wait in Gen.Frequency((3, Gen.Constant(0)), (2, Gen.Choose(1, 5)), (6, Gen.Choose(1, 2_000_000_000)))

@@ -19,10 +19,11 @@ internal sealed class ScriptClock(IDatabase database, TimedRateLimit limit, stri
             .Replace($"redis.call('PEXPIRE', key, {Expiry}", $"redis.call('PEXPIRE', key, 3600000 + {Expiry}", StringComparison.Ordinal)
         : throw new InvalidOperationException("The script no longer contains the expected call that reads the clock.");
 
-    public Answer Ask(long now, int permits, RedisValue last = default)
+    public Answer Ask(long now, int permits, RedisValue last = default, int extraPermits = 0)
     {
         database.StringSet([new(Seconds, now / 1_000_000), new(Microseconds, now % 1_000_000)], flags: CommandFlags.FireAndForget);
-        var reply = database.ScriptEvaluate(_text, [key], limit.Arguments(permits, last.IsNull ? RedisValue.EmptyString : last));
+        var arguments = limit.Arguments(permits, last.IsNull ? RedisValue.EmptyString : last, extraPermits);
+        var reply = database.ScriptEvaluate(_text, [key], arguments);
         var decision = TimedRateLimiter.DecisionOf(reply);
         return new Answer(decision.IsPermitted ? 1 : decision.IsReserved ? 2 : 0, decision.Remaining,
             (long)decision.RetryAfter.GetValueOrDefault().TotalMicroseconds, (long)decision.Reset!.Value.TotalMicroseconds,

@@ -77,6 +77,24 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
     }
 
+    [Fact]
+    public async Task Pending_entry_that_no_longer_exists_is_acknowledged_and_leaves_no_dead_letter()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{gone}", 0, 2);
+        await client.Database.ReadWithoutAcknowledgingAsync("{gone}", "g", "c", 2);
+        var entries = await client.Database.StreamRangeAsync("{gone}");
+        await client.Database.StreamTrimAsync("{gone}", 0);
+
+        var verified = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<Acknowledger>("verify-entries"), ["{gone}"], ["g", entries[0].Id, "event"]);
+        var moved = await client.Deployment.EvaluateAsync(RedisScript.Load<EventProcessor>("dead-letter"),
+            ["{gone}", "{gone}:dead"], ["g", entries[1].Id, "event", "reason", 1, "", "", "g"]);
+
+        Assert.Equal((-1, 0), ((int)verified[0], (int)moved));
+        Assert.Equal(0, await client.Database.PendingAsync("{gone}", "g"));
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)] // The last event was appended again on the new primary, and got the same entry id.

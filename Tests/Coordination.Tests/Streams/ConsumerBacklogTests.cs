@@ -71,6 +71,23 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
+    public async Task List_of_scheduled_events_continues_after_its_cursor()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (topic, due) = (Numbered.Topic("{paged}"), DateTimeOffset.UtcNow.AddDays(1));
+        for (var number = 0; number < 3; number++)
+        {
+            await client.StoreOf(topic).WriteAsync(tx => tx.Schedule(new Numbered(number), due, $"{number}"));
+        }
+        var all = await CursorsAsync(null);
+
+        Assert.Equal([all[1], all[2]], await CursorsAsync(all[0]));
+
+        ValueTask<string[]> CursorsAsync(string? after) => new EventBrowser(client.Deployment, topic.Types)
+            .ReadAsync("{paged}", null, EventState.Scheduled, after, default).Select(row => row.Cursor).Take(4).ToArrayAsync();
+    }
+
+    [Fact]
     public async Task Events_beyond_MaxPending_wait_in_the_stream_and_no_retry_comes_early()
     {
         const int Events = 60;

@@ -28,6 +28,20 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
+    public async Task Exception_of_a_failed_event_is_stored_for_operators()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{why}", 0, 1);
+        var key = StreamKeys.FailureOf("{why}", "g", (await client.Database.StreamRangeAsync("{why}"))[0].Id!);
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{why}"),
+            new() { Group = "g" }, (_, _) => throw new InvalidOperationException("out of stock"));
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync(key), "the exception is stored");
+        Assert.Contains("out of stock", await client.Database.StringGetAsync(key), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task An_event_that_fails_MaxDeliveries_times_goes_to_the_dead_letters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -1,8 +1,10 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Tests.Streams;
 
@@ -214,6 +216,22 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             new() { Group = "g", Consumer = "next", MinIdle = TimeSpan.FromSeconds(15) });
         await Eventually.TrueAsync(() => next.Received.Count >= 29, "the next instance handles the other events");
         Assert.All(next.Received.Where(m => m.Value.Number > 0), m => Assert.Equal(1, m.DeliveryCount));
+    }
+
+    [Fact]
+    public async Task Entry_that_was_deleted_or_never_delivered_is_not_reported_as_dropped()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{not-dropped}", 0, 3);
+        await client.Database.ReadWithoutAcknowledgingAsync("{not-dropped}", "g", "c", 2);
+        RedisValue[] ids = [.. (await client.Database.StreamRangeAsync("{not-dropped}")).Select(entry => entry.Id)];
+        await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", "{not-dropped}", "g", "c");
+        await client.Database.StreamDeleteAsync("{not-dropped}", [ids[0]]);
+
+        var reply = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RetrySchedule>("claim"), ["{not-dropped}"], ["g", "c", 0, .. ids]);
+
+        Assert.Equal([ids[1]], (RedisValue[])reply[0]!);
     }
 
     [Fact]

@@ -44,6 +44,8 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{one-name}"), Stable());
 
         await Eventually.TrueAsync(() => measured.Sum("redis.stream.shared_names") == 2, "each instance has detected the other");
+        // If both instances die, nobody deletes the list.
+        Assert.NotNull(await client.Database.KeyTimeToLiveAsync("{one-name}:instances:g"));
     }
 
     [Fact]

@@ -82,6 +82,17 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task Deleted_group_no_longer_exists()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Groups.CreateAsync("{deleted}", "g", StartPosition.Beginning);
+
+        await client.Groups.DeleteAsync("{deleted}", "g");
+
+        Assert.Null(await client.Groups.DescribeAsync("{deleted}", "g"));
+    }
+
+    [Fact]
     public async Task Pause_applies_to_partitions_in_which_the_group_is_created_later()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

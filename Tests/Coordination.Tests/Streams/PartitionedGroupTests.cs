@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
@@ -114,6 +115,26 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
                     groups.Select(g => g.Received.Where(m => m.Value.Number >= begin).Select(m => m.Context.Stream).Distinct().Count());
                 Assert.Equal(shares, owners.Order());
             }, $"the consumers own {string.Join(", ", shares)} partitions", TimeSpan.FromSeconds(60));
+    }
+
+    [Fact]
+    public async Task Instances_keep_their_partitions_when_another_one_leaves()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await DivideAsync("c");
+        await DivideAsync("b");
+        await DivideAsync("a");
+        int[][] before = [await DivideAsync("a"), await DivideAsync("b")];
+
+        await DivideAsync("c", isLeaving: true);
+
+        Assert.Equal([2, 2], before.Select(share => share.Length));
+        Assert.Empty(before[0].Except(await DivideAsync("a")));
+        Assert.Empty(before[1].Except(await DivideAsync("b")));
+
+        async Task<int[]> DivideAsync(string instance, bool isLeaving = false)
+            => (int[])(await client.Deployment.EvaluateAsync(RedisScript.Load<PartitionedConsumer>("divide-partitions"),
+                ["{kept}:members"], [instance, instance, 6, 60_000, isLeaving ? 1 : 0]))!;
     }
 
     [Fact]

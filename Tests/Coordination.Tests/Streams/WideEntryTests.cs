@@ -43,6 +43,18 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
+    public async Task Requeued_entry_keeps_its_readable_fields_and_names_its_group_once()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var id = await client.Database.StreamAddAsync("{narrow}:dead", "dead_group", "g");
+
+        await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedisDeadLetters>("requeue"), ["{narrow}:dead", "{narrow}"], [id, "only_for_group", "g", "number", 7]);
+
+        Assert.Equal([new("only_for_group", "g"), new("number", "7")], (await client.Database.StreamRangeAsync("{narrow}"))[0].Values);
+    }
+
+    [Fact]
     public async Task An_event_with_thousands_of_properties_can_be_appended_by_scripts()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -52,6 +52,17 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
+    public async Task Commit_that_needs_no_receipt_writes_nothing()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+        var failed = await client.Deployment.EvaluateAsync(RedisScript.Load<RedisStorage>("commit"), [_name], [0, 60_000, "free", 1, 0]);
+
+        Assert.Equal("", (string?)failed);
+        Assert.False(await client.Database.KeyExistsAsync(_name));
+    }
+
+    [Fact]
     public async Task Default_durability_waits_for_a_replica_also_after_a_read()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });

@@ -86,7 +86,7 @@ local function take(key, permits, wanted, limit, window, segments, last)
     if returned > 0 then back = math.min(back, returned) end
   end
   if used == 0 then
-    if not fresh or state[1] then redis.call('DEL', key) end
+    redis.call('DEL', key)
   elseif outcome == 1 or fresh then
     redis.call('HSET', key, 'at', current, 'used', used, current % slots, count, 'size', size, 'slots', slots)
     -- The first write in a segment sets the expiration time for all permits of this segment.

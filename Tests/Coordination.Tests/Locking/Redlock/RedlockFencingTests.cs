@@ -59,6 +59,19 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
+    public async Task Node_that_refuses_a_low_token_keeps_the_last_token_for_another_day()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.Redis.Topology.LockNodeConnectionStrings[0]);
+        await client.Database.StringSetAsync("{refused}:fence", "9 8", TimeSpan.FromMinutes(1));
+
+        var reply = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedlockNode>("redlock-grant"), ["{refused}", "{refused}:fence"], ["owner", 60_000, 7]);
+
+        Assert.Equal([-1, 9], (int[])reply!);
+        Assert.True(await client.Database.KeyTimeToLiveAsync("{refused}:fence") > TimeSpan.FromHours(23));
+    }
+
+    [Fact]
     public async Task A_holder_is_renewed_at_nodes_that_came_back_empty_although_somebody_tried_in_vain_there()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis);

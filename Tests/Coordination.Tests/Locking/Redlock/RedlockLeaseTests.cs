@@ -100,13 +100,13 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : IClassFixture<Redl
         await using var one = await ConnectAsync();
         await using var other = await ConnectAsync();
         var held = await one.Leases.AcquireAsync("told", new LeaseOptions { Ttl = TimeSpan.FromMinutes(5) });
-        // Both TTLs are longer than the wait, so only a message can wake the waiter.
+        // The TTLs and the timeout are longer than this test waits, so only a message can wake the waiter.
         var waiting = other.Leases.AcquireAsync("told", new LeaseOptions { Ttl = TimeSpan.FromMinutes(5),
-            WaitTimeout = TimeSpan.FromSeconds(60) });
+            WaitTimeout = TimeSpan.FromMinutes(5) });
         await Eventually.TrueAsync(
             async () => await SubscribersAsync(one, "redlock-free:told") == 5, "the waiter is subscribed on every node");
         await held.DisposeAsync();
-        await using var lease = await waiting;
+        await using var lease = await waiting.WaitAsync(Eventually.DefaultBound);
         lease.ThrowIfLost();
     }
 
