@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination.Diagnostics;
-using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
