@@ -40,7 +40,7 @@ public abstract class LocalDeployment : IAsyncDisposable
     /// <summary>Returns a connection string for StackExchange.Redis that names the current primary, or the nodes of a cluster.</summary>
     public abstract Task<string> DirectConnectionStringAsync(CancellationToken cancellationToken = default);
 
-    /// <summary>Returns null if all nodes run, agree on the primaries, and can fail over; otherwise, the problem.</summary>
+    /// <summary>Returns null if all nodes are running, agree on the primaries, and can fail over. Otherwise, says why not.</summary>
     public abstract Task<string?> MissingAsync(CancellationToken cancellationToken);
 
     /// <summary>Waits until <see cref="MissingAsync"/> finds no problem.</summary>

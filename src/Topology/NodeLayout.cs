@@ -59,7 +59,7 @@ internal abstract class NodeLayout
         ? ConnectionStringFor(_options.CommonUsers!.LoginOf(user))
         : throw new ArgumentException($"There is no user '{user}'. Add it with WithUser.", nameof(user));
 
-    /// <summary>Returns the connection string with the given credentials; null for none.</summary>
+    /// <summary>Returns the connection string with the given credentials. Pass null to omit them.</summary>
     public abstract string ConnectionStringFor(RedisLogin? login);
 
     /// <summary>Returns a connection string that lists one node, with the administrator's credentials.</summary>

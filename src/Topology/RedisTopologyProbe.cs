@@ -7,7 +7,7 @@ namespace AspireRedis.Topology;
 
 /// <summary>
 /// Checks that one server is the primary, that all others are in sync with it, and that every Sentinel agrees and can start a failover.
-/// In a standby region, one server must replicate from the active region instead.
+/// A standby region has no primary. One of its servers must replicate from the active region.
 /// </summary>
 /// <inheritdoc cref="DeploymentProbe" path="/param[@name='reachedAt']"/>
 internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode, RedisAddress>? reachedAt = null)
@@ -36,7 +36,7 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
 
     protected override string? Missing(IReadOnlyDictionary<RedisNode, RedisNodeReport> reports)
         => topology.Servers.Count == 0 ? null
-            // One Sentinel with a primary ends the standby, because a promotion configures the Sentinels one after another.
+            // A region is a standby only while no Sentinel monitors a primary, because a promotion configures them one at a time.
             : topology.Options.Users is not null && topology.Sentinels.All(s => reports[s].IsIdle) ? MissingStandby(reports)
             : PrimaryOf(reports!) is not { } primary ? "No node knows the primary"
             : MissingServers(primary, reports!)

@@ -160,7 +160,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task AttemptAcquire_takes_nothing_and_a_flood_of_refusals_hardly_reaches_Redis(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        // The clock stands still, so that the limiter keeps its first refusal.
+        // The clock is frozen, so the limiter's cached rejection never expires.
         await using var limiters = new RedisRateLimiters(client.Deployment, new FakeTimeProvider());
         await using var limiter = limiters.Create(limit, "attempt");
         Assert.False(limiter.AttemptAcquire(5).IsAcquired);

@@ -21,7 +21,7 @@ internal static class ShownProperty
     public static ResourcePropertySnapshot Slots(IReadOnlyList<RedisSlotRange> slots)
         => Highlighted("redis.slots", "Slots", slots.Count == 0 ? "none" : Text(slots));
 
-    /// <summary>Creates the property with a replica's lag. Only the replica's primary measures the lag.</summary>
+    /// <summary>Creates the property with a replica's lag, as its primary measures it.</summary>
     public static ResourcePropertySnapshot Lag(RedisNode? replica, IEnumerable<ReplicaInfo> measured)
         => Highlighted("redis.lag", "Lag", measured.FirstOrDefault(r => Equals(r.Node, replica?.Address.EndPoint)) is { } lag
             ? string.Create(CultureInfo.InvariantCulture, $"{lag.LagBytes} bytes, acknowledged {lag.Lag.TotalSeconds:0} s ago")

@@ -7,8 +7,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// The client for a single server or Sentinel. It connects with the first command, and reconnects with the first command after a failure.
-/// Safe for concurrent use.
+/// The client for a single server or Sentinel. It connects when the first command is sent. After a failure, the next command
+/// reconnects. Safe for concurrent use.
 /// </summary>
 /// <remarks>
 /// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and role changes.

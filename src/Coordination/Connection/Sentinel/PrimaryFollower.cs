@@ -158,7 +158,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns true if at least one Sentinel could start a failover at its last report: it can reach a quorum and is not in TILT mode.
+    /// Returns true if at least one Sentinel has last reported that it can reach a quorum and is not in TILT mode.
     /// Returns false if all replicas have priority 0, and null if no Sentinel answers.
     /// </summary>
     public bool? HasQuorum()

@@ -4,7 +4,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>One Sentinel's report about the primary.</summary>
-/// <param name="Id">The Sentinel's ID. An address cannot identify a Sentinel, because it can have several.</param>
+/// <param name="Id">The Sentinel's ID. A Sentinel can have several addresses, so an address does not identify it.</param>
 /// <param name="Primary">The address of the primary. During a failover, this is already the promoted replica.</param>
 /// <param name="Epoch">The configuration epoch. The report with the highest epoch is the newest.</param>
 /// <param name="Flags">

@@ -62,7 +62,7 @@ internal static class DeliveryRules
         => TimeSpan.FromMilliseconds(Math.Min(
             options.MaxRetryDelay.TotalMilliseconds, options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60))));
 
-    /// <summary>Returns the reason for giving up after the last failure of a handler.</summary>
+    /// <summary>Returns the reason to report when a handler has failed in its final attempt.</summary>
     public static string ReasonFor(Exception failure, long failures) => failure is PermanentFailureException ? failure.Message
         : $"failed in {failures} deliveries, the last time with {failure.GetType().Name}: {failure.Message}";
 
