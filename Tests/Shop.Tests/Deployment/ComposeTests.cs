@@ -130,6 +130,20 @@ public sealed class ComposeTests : IAsyncLifetime
     }
 
     [ComposeFact]
+    public async Task Server_with_writes_that_the_primary_lacks_waits_until_the_operator_gives_them_up()
+    {
+        await _shop.StartAsync();
+        await _shop.RunAsync("""
+            cli redis-3 config set replica-read-only no && cli redis-3 hset redis:terms 1 9999 && docker compose restart redis-3
+            """);
+        await _shop.UntilAsync("docker compose logs redis-3 | grep 'lacks writes that this server has'");
+
+        await _shop.RunAsync("docker compose stop redis-3 && ./shop promote && docker compose start redis-3");
+
+        await _shop.AssertNoOrderIsLostAsync();
+    }
+
+    [ComposeFact]
     public async Task Promotion_does_not_give_up_a_server_that_is_loading_its_data()
     {
         await _shop.StartAsync();
