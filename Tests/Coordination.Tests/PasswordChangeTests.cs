@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Tests.Support;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
@@ -14,6 +15,19 @@ public sealed class PasswordChangeTests
 
     // Without this password for the default user, a rejected client would continue as that user.
     private const string OtherPassword = "other";
+
+    [Fact]
+    public async Task Rejected_password_is_ignored_only_by_a_Sentinel_that_needs_none()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 1 });
+        var options = RedisConnectionString.Parse(own.ConnectionString);
+        (options.User, options.Password) = (User, "unknown");
+        var topology = own.Redis.Topology;
+
+        Assert.Null(await NodeLink.DiagnoseAsync(options, topology.Sentinels[0].Address.EndPoint, CancellationToken.None));
+        var rejection = await NodeLink.DiagnoseAsync(options, topology.Primary.Address.EndPoint, CancellationToken.None);
+        Assert.StartsWith("WRONGPASS", rejection?.Message, StringComparison.Ordinal);
+    }
 
     [Fact]
     public async Task Deployment_with_Sentinels_uses_the_password_that_its_options_have_now()

@@ -51,6 +51,8 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
             cancellationToken.ThrowIfCancellationRequested();
             var target = primary.Link.Copy(s_mark);
             await using var targetScope = target.ConfigureAwait(false);
+            // The link connects with its first command. If that fails, nothing was written.
+            await target.ExecuteAsync(cancellationToken, "PING").ConfigureAwait(false);
             isWritten = true;
             var keys = await CopyAsync(loaded, target, primary.Link, active, progress).ConfigureAwait(false);
             var replicas = await AcknowledgedAsync(target).ConfigureAwait(false);

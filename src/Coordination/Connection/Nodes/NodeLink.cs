@@ -187,10 +187,10 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
         catch (RedisServerException rejection)
         {
-            // A node without a password rejects every password, but accepts commands. Many Sentinels have no password.
+            // Many Sentinels have no password. They reject every password, but accept commands. A server rejects this command.
             try
             {
-                await ExchangeAsync(stream, [["PING"]], cancellationToken).ConfigureAwait(false);
+                await ExchangeAsync(stream, [["SENTINEL", "MYID"]], cancellationToken).ConfigureAwait(false);
             }
             catch (RedisServerException)
             {
