@@ -115,6 +115,24 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
+    public async Task Clock_may_fire_its_timers_on_a_thread_that_reads_the_data()
+    {
+        var clock = new JumpingClock();
+        _clock = clock;
+        await StartHandlerAsync();
+        await Events.ScheduleAsync(new Credited("ann"), JumpingClock.Jump);
+        await clock.TimerStarted.Task.WaitAsync(Eventually.DefaultBound);
+
+        await Task.Run(() =>
+        {
+            clock.JumpingThread = Thread.CurrentThread;
+            return Redis.Published<Credited>();
+        }).WaitAsync(Eventually.DefaultBound);
+
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the event arrives");
+    }
+
+    [Fact]
     public async Task Duplicates_reach_the_handler_but_not_its_transaction()
     {
         OnEvent = (_, _, _) => CreditAsync();
@@ -221,6 +239,33 @@ public sealed class InMemoryRedisTests : TestHosts
         {
             terms.Add(lease);
             return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Fires its timers while it is read, as any fake clock does if another thread is advancing it.</summary>
+    private sealed class JumpingClock : FakeTimeProvider
+    {
+        public static readonly TimeSpan Jump = TimeSpan.FromMinutes(7);
+
+        public TaskCompletionSource TimerStarted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public Thread? JumpingThread { get; set; }
+
+        public override DateTimeOffset GetUtcNow()
+        {
+            if (JumpingThread == Thread.CurrentThread)
+            {
+                JumpingThread = null;
+                Advance(Jump);
+            }
+            return base.GetUtcNow();
+        }
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            var timer = base.CreateTimer(callback, state, dueTime, period);
+            _ = dueTime == Jump && TimerStarted.TrySetResult();
+            return timer;
         }
     }
 }

@@ -137,7 +137,9 @@ internal sealed class MemoryState
             // If the clock has jumped since the read, the timer is late by as much.
             if (next is null || Clock.GetUtcNow() - now < TimeSpan.FromMilliseconds(10))
             {
-                await woken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+                await woken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                // A fake clock fires its timers on any thread that reads it. If that thread holds the lock, Now would never change here.
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             }
         }
     }
