@@ -150,8 +150,7 @@ public sealed class ComposeTests : IAsyncLifetime
         await _shop.RunAsync("docker compose stop redis-2");
         await _shop.OrderAsync(10);
         await _shop.RunAsync($"""
-            cli redis-1 eval "for i = 1, 3e6 do redis.call('set', 'ballast', i) end" 0
-            cli redis-1 wait 1 60000
+            seq 2000000 | sed 's/.*/set ballast:& x\r/' | cli redis-1 --pipe
             docker compose kill {Servers}
             """);
 
