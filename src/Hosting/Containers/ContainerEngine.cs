@@ -1,5 +1,4 @@
-using System.ComponentModel;
-using System.Diagnostics;
+using AspireRedis.Hosting.Resources;
 using Microsoft.Extensions.Configuration;
 
 namespace AspireRedis.Hosting.Containers;
@@ -10,8 +9,6 @@ namespace AspireRedis.Hosting.Containers;
 /// </summary>
 internal sealed class ContainerEngine
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
-
     private ContainerEngine(string client) => Client = client;
 
     /// <summary>Gets the name of the command-line client.</summary>
@@ -30,56 +27,19 @@ internal sealed class ContainerEngine
     /// <exception cref="InvalidOperationException">
     /// The command failed or timed out. If it failed, the message contains its error output.
     /// </exception>
-    public async Task<string> RunAsync(CancellationToken cancellationToken, params string[] arguments)
-    {
-        using var process = Start(arguments);
-        var output = process.StandardOutput.ReadToEndAsync(cancellationToken);
-        var error = process.StandardError.ReadToEndAsync(cancellationToken);
-        using var bound = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        bound.CancelAfter(s_bound);
-        try
-        {
-            await process.WaitForExitAsync(bound.Token);
-        }
-        catch (OperationCanceledException)
-        {
-            process.Kill(entireProcessTree: true);
-            cancellationToken.ThrowIfCancellationRequested();
-            throw new InvalidOperationException(
-                $"'{Client} {string.Join(' ', arguments)}' did not finish within {s_bound.TotalSeconds} s.");
-        }
-        var printed = await output;
-        return process.ExitCode == 0
-            ? printed.Trim()
-            : throw new InvalidOperationException($"'{Client} {string.Join(' ', arguments)}' failed: {(await error).Trim()}");
-    }
+    public Task<string> RunAsync(CancellationToken cancellationToken, params string[] arguments)
+        => ExternalProgram.RunAsync(Client, arguments, cancellationToken);
 
     private bool Answers()
     {
         try
         {
-            using var process = Start(["info"]);
-            // Reads and discards the output, because the command would block if the pipe were full.
-            process.OutputDataReceived += static (_, _) => { };
-            process.ErrorDataReceived += static (_, _) => { };
-            process.BeginOutputReadLine();
-            process.BeginErrorReadLine();
-            if (process.WaitForExit(s_bound))
-            {
-                return process.ExitCode == 0;
-            }
-            process.Kill(entireProcessTree: true);
-            return false;
+            ExternalProgram.Run(Client, "info");
+            return true;
         }
-        catch (Win32Exception)
+        catch (InvalidOperationException)
         {
             return false;
         }
     }
-
-    private Process Start(string[] arguments) => Process.Start(new ProcessStartInfo(Client, arguments)
-    {
-        RedirectStandardOutput = true,
-        RedirectStandardError = true,
-    })!;
 }

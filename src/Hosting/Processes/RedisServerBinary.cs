@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Text.RegularExpressions;
+using AspireRedis.Hosting.Resources;
 
 namespace AspireRedis.Hosting.Processes;
 
@@ -12,8 +12,6 @@ internal sealed partial record RedisServerBinary(string Path, Version Version)
     /// The environment variable with the path of the executable. Without this variable, the executable must be on the <c>PATH</c>.
     /// </summary>
     public const string EnvironmentVariable = "REDIS_SERVER";
-
-    private static readonly TimeSpan s_versionBound = TimeSpan.FromSeconds(30);
 
     /// <summary>Finds the executable and reads its version.</summary>
     /// <exception cref="InvalidOperationException">There is no executable, or its version cannot be read.</exception>
@@ -43,36 +41,9 @@ internal sealed partial record RedisServerBinary(string Path, Version Version)
                     + "'brew install redis'.");
         }
 
-        return new RedisServerBinary(path, ReadVersion(path));
-    }
-
-    private static Version ReadVersion(string path)
-    {
-        var start = new ProcessStartInfo(path, ["--version"]) { RedirectStandardOutput = true, RedirectStandardError = true };
-        Process process;
-        try
-        {
-            process = Process.Start(start)!;
-        }
-        catch (System.ComponentModel.Win32Exception e)
-        {
-            throw new InvalidOperationException($"{path} cannot be started: {e.Message}", e);
-        }
-
-        using (process)
-        {
-            if (!process.WaitForExit(s_versionBound))
-            {
-                process.Kill();
-                throw new InvalidOperationException($"'{path} --version' did not finish within {s_versionBound.TotalSeconds} s.");
-            }
-
-            var output = process.StandardOutput.ReadToEnd();
-            var match = VersionPattern().Match(output);
-            return match.Success && Version.TryParse(match.Groups[1].Value, out var version)
-                ? version
-                : throw new InvalidOperationException($"'{path} --version' did not print a Redis version: {output.Trim()}");
-        }
+        var output = ExternalProgram.Run(path, "--version");
+        return Version.TryParse(VersionPattern().Match(output).Groups[1].Value, out var version) ? new RedisServerBinary(path, version)
+            : throw new InvalidOperationException($"'{path} --version' did not print a Redis version: {output}");
     }
 
     [GeneratedRegex(@"\bv=(\d+\.\d+(\.\d+)?)")]

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace AspireRedis.Hosting.Resources;
 
 /// <summary>
@@ -22,8 +20,6 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
           cat sentinel-*/*.conf 2>/dev/null | awk '$2 == "monitor" { print $4, $5 }' | grep -qvxF -e "$intact"; then echo "$newest"; fi
         """;
 
-    private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(1);
-
     /// <summary>Prevents a start in which a primary without data would delete the data of its replicas.</summary>
     /// <exception cref="InvalidOperationException">The start is not safe. The message contains the command that makes it safe.</exception>
     public static async Task RequireSafeStartAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
@@ -43,15 +39,6 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
         }
     }
 
-    private async Task<string> RunAsync(string script, CancellationToken cancellationToken)
-    {
-        using var process = Process.Start(new ProcessStartInfo(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory])
-        {
-            RedirectStandardOutput = true,
-        })!;
-        var output = await process.StandardOutput.ReadToEndAsync(cancellationToken).WaitAsync(s_bound, cancellationToken);
-        await process.WaitForExitAsync(cancellationToken);
-        return process.ExitCode == 0 ? output.Trim()
-            : throw new InvalidOperationException($"'{string.Join(' ', Shell)}' could not read the data of the earlier run.");
-    }
+    private Task<string> RunAsync(string script, CancellationToken cancellationToken)
+        => ExternalProgram.RunAsync(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory], cancellationToken);
 }

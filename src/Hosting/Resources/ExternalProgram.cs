@@ -1,0 +1,42 @@
+using System.ComponentModel;
+using System.Diagnostics;
+
+namespace AspireRedis.Hosting.Resources;
+
+/// <summary>Runs short-lived programs, such as the client of a container engine.</summary>
+internal static class ExternalProgram
+{
+    private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>Runs a program and returns its output.</summary>
+    /// <exception cref="InvalidOperationException">The program could not be started, failed, or timed out.</exception>
+    public static async Task<string> RunAsync(string program, IEnumerable<string> arguments, CancellationToken cancellationToken)
+    {
+        var command = string.Join(' ', arguments.Prepend(program));
+        using var process = new Process { StartInfo = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true } };
+        try
+        {
+            process.Start();
+            var output = process.StandardOutput.ReadToEndAsync(cancellationToken);
+            var error = process.StandardError.ReadToEndAsync(cancellationToken);
+            await Task.WhenAll(process.WaitForExitAsync(cancellationToken), output, error).WaitAsync(s_timeout, cancellationToken)
+                .ConfigureAwait(false);
+            return process.ExitCode == 0 ? output.Result.Trim()
+                : throw new InvalidOperationException($"'{command}' failed: {error.Result.Trim()}");
+        }
+        catch (Win32Exception e)
+        {
+            throw new InvalidOperationException($"{program} cannot be started: {e.Message}", e);
+        }
+        catch (Exception e) when (e is TimeoutException or OperationCanceledException)
+        {
+            process.Kill(entireProcessTree: true);
+            cancellationToken.ThrowIfCancellationRequested();
+            throw new InvalidOperationException($"'{command}' did not finish within {s_timeout.TotalSeconds} s.", e);
+        }
+    }
+
+    /// <summary>Works like <see cref="RunAsync"/>, for Aspire's synchronous builder methods.</summary>
+    public static string Run(string program, params string[] arguments)
+        => RunAsync(program, arguments, CancellationToken.None).GetAwaiter().GetResult();
+}
