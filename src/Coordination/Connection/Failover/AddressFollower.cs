@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -17,7 +16,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="inner">The tunnel that the options had before.</param>
 /// <param name="silence">The time to wait for a reply before the server is considered unavailable.</param>
 /// <param name="logger">The logger.</param>
-internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger, TimeProvider clock) : Tunnel
+internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger, TimeProvider clock) : DelegatingTunnel(inner)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
@@ -69,22 +68,13 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
         }
     }
 
-    public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
-        => inner?.GetSocketConnectEndpointAsync(endpoint, cancellationToken) ?? new(endpoint);
-
-    public override ValueTask BeforeSocketConnectAsync(
-        EndPoint endPoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken)
-        => inner?.BeforeSocketConnectAsync(endPoint, connectionType, socket, cancellationToken) ?? default;
-
-    public override ValueTask<Stream?> BeforeAuthenticateAsync(
-        EndPoint endpoint, ConnectionType connectionType, Socket? socket, CancellationToken cancellationToken)
+    protected override void OnConnected(Socket socket)
     {
         lock (_sockets)
         {
             _sockets.RemoveWhere(known => known.SafeHandle.IsClosed);
-            _ = socket is not null && _sockets.Add(socket);
+            _sockets.Add(socket);
         }
-        return inner?.BeforeAuthenticateAsync(endpoint, connectionType, socket, cancellationToken) ?? default;
     }
 
     private async Task<string?> FindProblemAsync(IConnectionMultiplexer connection, CancellationToken stopping)

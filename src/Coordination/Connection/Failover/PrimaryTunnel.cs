@@ -10,17 +10,14 @@ namespace AspireRedis.Coordination.Connection;
 /// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named after a Sentinel
 /// service or a shard. It keeps unsent commands and sends them after it reconnects.
 /// </summary>
-internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Tunnel
+internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : DelegatingTunnel(inner)
 {
     // The client abandons an attempt that takes too long, but does not cancel it. This timeout ends the attempt.
     private static readonly TimeSpan s_wait = TimeSpan.FromSeconds(1);
 
-    public IPrimarySource Source { get; } = source;
-
-    /// <summary>Gets the tunnel that the options had before. It can map the addresses that Sentinels and nodes report.</summary>
-    public Tunnel? Inner { get; } = inner;
-
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
+
+    public IPrimarySource Source { get; } = source;
 
     /// <summary>
     /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>, which never changes.
@@ -50,17 +47,11 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Tunn
         return address;
     }
 
-    public override ValueTask BeforeSocketConnectAsync(EndPoint endPoint, ConnectionType connectionType, Socket? socket,
-        CancellationToken cancellationToken)
-        => Inner?.BeforeSocketConnectAsync(endPoint, connectionType, socket, cancellationToken) ?? default;
-
-    public override ValueTask<Stream?> BeforeAuthenticateAsync(EndPoint endpoint, ConnectionType connectionType, Socket? socket,
-        CancellationToken cancellationToken)
+    protected override void OnConnected(Socket socket)
     {
-        if (socket?.RemoteEndPoint is { } address && _nodes.TryGetValue(address, out var node))
+        if (socket.RemoteEndPoint is { } address && _nodes.TryGetValue(address, out var node))
         {
             Source.Route.Register(socket, node, dedicated: false);
         }
-        return Inner?.BeforeAuthenticateAsync(endpoint, connectionType, socket, cancellationToken) ?? default;
     }
 }

@@ -1,6 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
-using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
 
 namespace AspireRedis.Coordination.Connection;
@@ -9,7 +7,7 @@ namespace AspireRedis.Coordination.Connection;
 /// Prevents a client from reconnecting. Otherwise, it could reach a different server that now uses the same address. That server would
 /// receive acknowledgements for entries that it never delivered.
 /// </summary>
-internal sealed class SingleConnectionTunnel(Tunnel? inner) : Tunnel
+internal sealed class SingleConnectionTunnel(Tunnel? inner) : DelegatingTunnel(inner)
 {
     private volatile bool _isClosed;
 
@@ -18,14 +16,5 @@ internal sealed class SingleConnectionTunnel(Tunnel? inner) : Tunnel
 
     public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
         => _isClosed ? throw new IOException("A dedicated connection does not reconnect.")
-            : inner?.GetSocketConnectEndpointAsync(endpoint, cancellationToken)
-            ?? base.GetSocketConnectEndpointAsync(endpoint, cancellationToken);
-
-    public override ValueTask BeforeSocketConnectAsync(EndPoint endPoint, ConnectionType connectionType, Socket? socket,
-        CancellationToken cancellationToken)
-        => inner?.BeforeSocketConnectAsync(endPoint, connectionType, socket, cancellationToken) ?? default;
-
-    public override ValueTask<Stream?> BeforeAuthenticateAsync(EndPoint endpoint, ConnectionType connectionType, Socket? socket,
-        CancellationToken cancellationToken)
-        => inner?.BeforeAuthenticateAsync(endpoint, connectionType, socket, cancellationToken) ?? default;
+            : base.GetSocketConnectEndpointAsync(endpoint, cancellationToken);
 }
