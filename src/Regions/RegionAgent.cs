@@ -32,8 +32,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     private readonly RegionOperator _operator;
     private readonly RegionStandby _standby;
     private readonly ReplicationLag _lag = new();
-    private readonly CancellationTokenSource _stopping = new();
-    private Task? _running;
+    private readonly BackgroundWork _running;
     private RegionLease? _lease;
     private NodeLink? _primary;
     private NodeLink? _tidied;
@@ -53,6 +52,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         _operator = new RegionOperator(options, _clock, _logger);
         _options = options;
         _permits = new PermitWriter(_clock);
+        _running = new(this, RunAsync);
         _standby = _operator.StandbyOf(options.Name);
         _lastSeen = _clock.GetTimestamp();
     }
@@ -86,30 +86,20 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <inheritdoc/>
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        _running ??= Background.Run(() => RunAsync(_stopping.Token));
+        _running.Start();
         return Task.CompletedTask;
     }
 
     /// <summary>Stops the agent, so that another one can take over immediately. The region keeps its role.</summary>
     /// <inheritdoc/>
     public async Task StopAsync(CancellationToken cancellationToken)
-    {
-        if (!_stopping.IsCancellationRequested)
-        {
-            await _stopping.CancelAsync().ConfigureAwait(false);
-        }
-        if (_running is { } running)
-        {
-            await running.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
+        => await _running.DisposeAsync().AsTask().WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Stops the agent and closes all connections.</summary>
     public async ValueTask DisposeAsync()
     {
-        await StopAsync(CancellationToken.None).ConfigureAwait(false);
+        await _running.DisposeAsync().ConfigureAwait(false);
         await _operator.DisposeAsync().ConfigureAwait(false);
-        _stopping.Dispose();
     }
 
     private Task RunAsync(CancellationToken stopping) => Loop.KeepRunningAsync(_options.Interval, _clock, async () =>

@@ -28,12 +28,11 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
     private readonly IReadOnlyList<NodeLink> _servers;
-    private readonly CancellationTokenSource _stopping = new();
+    private readonly BackgroundWork _watching;
     private readonly Lock _lock = new();
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private RegionState? _current;
     private Task? _looking;
-    private Task? _watching;
 
     /// <summary>
     /// Initializes a new instance of the <see cref="RegionMonitor"/> class. The monitor queries no server until it is started or the first
@@ -56,6 +55,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         _servers = [.. own.ServerNodes.Select(
             node => new NodeLink(node, own.ReachedAt(node, fromOutside: false), own.Connection, options.NodeTimeout))];
         Guard = new RegionGuard(this, own.Name);
+        _watching = new(this, WatchAsync);
     }
 
     /// <summary>Gets the name of the region in which this process runs.</summary>
@@ -80,7 +80,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public async Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
     {
-        EnsureWatching();
+        _watching.Start();
         while (true)
         {
             Task changed;
@@ -124,7 +124,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <returns>The new state.</returns>
     public async Task<RegionState> LookAsync(CancellationToken cancellationToken = default)
     {
-        EnsureWatching();
+        _watching.Start();
         Task? before;
         lock (_lock)
         {
@@ -148,7 +148,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <inheritdoc/>
     Task IHostedService.StartAsync(CancellationToken cancellationToken)
     {
-        EnsureWatching();
+        _watching.Start();
         return Task.CompletedTask;
     }
 
@@ -158,43 +158,20 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <summary>Stops the monitor and closes all connections.</summary>
     public async ValueTask DisposeAsync()
     {
-        if (_stopping.IsCancellationRequested)
-        {
-            return;
-        }
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        Task? watching;
-        lock (_lock)
-        {
-            watching = _watching;
-        }
-        if (watching is not null)
-        {
-            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+        await _watching.DisposeAsync().ConfigureAwait(false);
         foreach (var server in _servers)
         {
             await server.DisposeAsync().ConfigureAwait(false);
         }
-        _stopping.Dispose();
     }
 
-    private void EnsureWatching()
-    {
-        lock (_lock)
-        {
-            ObjectDisposedException.ThrowIf(_stopping.IsCancellationRequested, this);
-            _watching ??= Background.Run(WatchAsync);
-        }
-    }
-
-    private Task WatchAsync() => Loop.EveryAsync(_options.Interval, _clock, () => LookAsync(_stopping.Token),
-        e => _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region), _stopping.Token, startNow: true);
+    private Task WatchAsync(CancellationToken stopping) => Loop.EveryAsync(_options.Interval, _clock, () => LookAsync(stopping),
+        e => _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region), stopping, startNow: true);
 
     private async Task LookOnceAsync()
     {
         var asked = Stopwatch.GetTimestamp();
-        var answers = await Task.WhenAll(_servers.Select(s => s.TryAsync(_stopping.Token,
+        var answers = await Task.WhenAll(_servers.Select(s => s.TryAsync(_watching.Stopping,
             ["GET", RegionPermit.Key], ["PTTL", RegionPermit.Key], ["GET", RegionPermit.LastKey], ["ROLE"],
             ["GET", RegionPermit.ActiveKey]))).ConfigureAwait(false);
         RegionPermit? last = null;
@@ -215,11 +192,11 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             if (granted is { } g && answer[1] is long left and > 0 && (permit is null || g.Epoch >= permit.Value.Epoch))
             {
                 // A replica determines the remaining time by its own clock, so the primary's reply is more accurate.
-                var primarys = (answer[3] as object?[])?[0] as string == "master";
-                if (permit != g || primarys || !isOfPrimary)
+                var isPrimary = (answer[3] as object?[])?[0] as string == "master";
+                if (permit != g || isPrimary || !isOfPrimary)
                 {
-                    until = permit == g && primarys == isOfPrimary ? Math.Max(until, End(left)) : End(left);
-                    isOfPrimary = primarys;
+                    until = permit == g && isPrimary == isOfPrimary ? Math.Max(until, End(left)) : End(left);
+                    isOfPrimary = isPrimary;
                 }
                 permit = g;
             }

@@ -14,9 +14,8 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     private static readonly TimeSpan s_alive = TimeSpan.FromSeconds(1);
 
     private readonly ClusterFollower _cluster;
-    private readonly CancellationTokenSource _stopping = new();
+    private readonly BackgroundWork _watching;
     private readonly NodeLink _link;
-    private readonly Task _watching;
     private volatile bool _isAnswering;
     private long _answeredAt;
     private string? _told;
@@ -26,7 +25,8 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
         _cluster = cluster;
         _link = new NodeLink(node, reachedAt: null, options, s_bound);
         Node = node;
-        _watching = Background.Run(WatchAsync);
+        _watching = new(this, WatchAsync);
+        _watching.Start();
     }
 
     public EndPoint Node { get; }
@@ -44,15 +44,12 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _watching.DisposeAsync().ConfigureAwait(false);
         await _link.DisposeAsync().ConfigureAwait(false);
-        _stopping.Dispose();
     }
 
-    private async Task WatchAsync()
+    private async Task WatchAsync(CancellationToken stopping)
     {
-        var stopping = _stopping.Token;
         while (!stopping.IsCancellationRequested)
         {
             var hurried = _cluster.RefreshRequested;

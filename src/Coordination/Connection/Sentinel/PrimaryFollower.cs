@@ -41,7 +41,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private static readonly TimeSpan s_settled = TimeSpan.FromSeconds(10);
 
     private readonly ILogger<PrimaryFollower> _logger;
-    private readonly CancellationTokenSource _stopping = new();
+    private readonly BackgroundWork _watching;
     private readonly SemaphoreSlim _deciding = new(1);
     private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _links = new();
     private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
@@ -54,7 +54,6 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private ConfigurationOptions? _options;
     private PrimaryTunnel? _tunnel;
     private string _service = "";
-    private Task? _watching;
     private volatile string? _refusal;
     private volatile bool _isStandby;
     private long _epoch = -1;
@@ -65,6 +64,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         ArgumentNullException.ThrowIfNull(logger);
         _logger = logger;
         _promotable = new(clock);
+        _watching = new(this, WatchAsync);
         Route = new PrimaryRoute(new FailoverObserver(logger, clock), clock);
     }
 
@@ -115,32 +115,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        if (_stopping.IsCancellationRequested)
-        {
-            return;
-        }
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        Task? watching;
-        lock (_lock)
-        {
-            watching = _watching;
-        }
-        if (watching is not null)
-        {
-            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+        await _watching.DisposeAsync().ConfigureAwait(false);
         await Task.WhenAll(_links.Values.Select(l => l.DisposeAsync().AsTask())).ConfigureAwait(false);
-        _stopping.Dispose();
     }
 
     /// <inheritdoc/>
     public async Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
     {
-        lock (_lock)
-        {
-            ObjectDisposedException.ThrowIf(_stopping.IsCancellationRequested, this);
-            _watching ??= Background.Run(() => WatchAsync(_stopping.Token));
-        }
+        _watching.Start();
         await _known.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
         return Route.Primary!;
     }
@@ -226,7 +208,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probe);
 
     private async Task<bool> IsPrimaryAsync(NodeLink probe)
-        => (await NodeRole.ReadAsync(probe, _stopping.Token).ConfigureAwait(false)).IsPrimary;
+        => (await NodeRole.ReadAsync(probe, _watching.Stopping).ConfigureAwait(false)).IsPrimary;
 
     private Task WatchAsync(CancellationToken stopping)
     {
@@ -306,7 +288,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             case "-sdown" when words[0] == "slave":
             // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
             case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
-                _ = RefreshAsync(link, _stopping.Token);
+                _ = RefreshAsync(link, _watching.Stopping);
                 break;
         }
     }
@@ -324,7 +306,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         try
         {
             while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary)
-                && !_stopping.IsCancellationRequested)
+                && !_watching.Stopping.IsCancellationRequested)
             {
                 try
                 {
@@ -338,7 +320,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     // A replica closes all connections when it is promoted. The next attempt reconnects.
                 }
-                await Task.Delay(s_promotionLook, Route.Clock, _stopping.Token).ConfigureAwait(false);
+                await Task.Delay(s_promotionLook, Route.Clock, _watching.Stopping).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)
@@ -376,7 +358,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private async Task FindTlsMismatchAsync(EndPoint node)
     {
         // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
-        if (Route.Primary is null && await NodeLink.DiagnoseAsync(_options!, node, _stopping.Token)
+        if (Route.Primary is null && await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping)
             .ConfigureAwait(false) is TlsMismatchException mismatch
             && Route.Primary is null)
         {
@@ -478,7 +460,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// <param name="force">true to switch even if the epoch is not newer.</param>
     private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
     {
-        await _deciding.WaitAsync(_stopping.Token).ConfigureAwait(false);
+        await _deciding.WaitAsync(_watching.Stopping).ConfigureAwait(false);
         try
         {
             var former = Route.Primary;
@@ -503,7 +485,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var planned = ((string?)await probe.ExecuteAsync(_stopping.Token, "GET", SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
+            var planned = ((string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
                 == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);

@@ -12,8 +12,7 @@ internal sealed class SentinelMonitor : IAsyncDisposable
 
     private readonly TimeProvider _clock;
     private readonly string _service;
-    private readonly CancellationTokenSource _stopping = new();
-    private readonly Task _listening;
+    private readonly BackgroundWork _listening;
 
     /// <param name="options">The credentials, the TLS settings and the tunnel.</param>
     /// <param name="node">The address of the Sentinel.</param>
@@ -27,7 +26,8 @@ internal sealed class SentinelMonitor : IAsyncDisposable
         CurrentCredentials.UseForSentinel(own);
         Link = new NodeLink(node, reachedAt: null, own, s_bound);
         (_service, _clock) = (service, clock);
-        _listening = onMessage is null ? Task.CompletedTask : Background.Run(() => ListenAsync(onMessage, _stopping.Token));
+        _listening = new(this, stopping => onMessage is null ? Task.CompletedTask : ListenAsync(onMessage, stopping));
+        _listening.Start();
     }
 
     public NodeLink Link { get; }
@@ -45,9 +45,9 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     {
         try
         {
-            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _clock, _stopping.Token).ConfigureAwait(false), null);
+            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _clock, _listening.Stopping).ConfigureAwait(false), null);
         }
-        catch (Exception e) when (_stopping.IsCancellationRequested || e.IsRedisError())
+        catch (Exception e) when (_listening.Stopping.IsCancellationRequested || e.IsRedisError())
         {
             (View, Refusal) = (null, e as RedisServerException);
         }
@@ -56,10 +56,8 @@ internal sealed class SentinelMonitor : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _stopping.CancelAsync().ConfigureAwait(false);
-        await _listening.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _listening.DisposeAsync().ConfigureAwait(false);
         await Link.DisposeAsync().ConfigureAwait(false);
-        _stopping.Dispose();
     }
 
     /// <remarks>Failures are ignored. <see cref="RefreshAsync"/> reports them, and its reports replace the missed messages.</remarks>
