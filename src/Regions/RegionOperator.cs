@@ -79,7 +79,7 @@ public sealed partial class RegionOperator : IAsyncDisposable
     /// <exception cref="OperationCanceledException">The operation was cancelled.</exception>
     public async Task<RegionStatus> StatusAsync(CancellationToken cancellationToken = default)
     {
-        var (last, holder) = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         var looks = await Task.WhenAll(_options.Regions.Select(async region =>
         {
             var servers = Servers(region.Name);
@@ -117,7 +117,7 @@ public sealed partial class RegionOperator : IAsyncDisposable
     /// </exception>
     /// <exception cref="OperationCanceledException">The operation was cancelled. Nothing has changed.</exception>
     public Task<RegionPromotionResult> PromoteAsync(string region, bool acceptLoss = false, CancellationToken cancellationToken = default)
-        => OperateAsync("redis region promotion", region, isPlanned: false,
+        => ActivateAsync("redis region promotion", region, isPlanned: false,
             activity => PromoteOnceAsync(region, acceptLoss, activity, cancellationToken), cancellationToken);
 
     /// <summary>
@@ -137,13 +137,9 @@ public sealed partial class RegionOperator : IAsyncDisposable
     /// </exception>
     /// <exception cref="OperationCanceledException">The operation was cancelled. Nothing has changed.</exception>
     public Task<RegionPromotionResult> SwitchAsync(string region, CancellationToken cancellationToken = default)
-        => OperateAsync("redis region switch", region, isPlanned: true, async activity =>
+        => ActivateAsync("redis region switch", region, isPlanned: true, async activity =>
         {
-            var (last, holder) = await ReadAsync(cancellationToken).ConfigureAwait(false);
-            if (last is not { } active)
-            {
-                throw new RegionException("No region has been active yet. Start the agents of the initial region, which make it active.");
-            }
+            var (active, holder) = await ReadActiveAsync(cancellationToken).ConfigureAwait(false);
             if (active.Region == region)
             {
                 throw new RegionException($"Region '{region}' is already active, epoch {active.Epoch}.");
@@ -190,30 +186,20 @@ public sealed partial class RegionOperator : IAsyncDisposable
         Func<EndPoint, string, CancellationToken, Task<string>> filesOf, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(file);
-        _ = _options[region];
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis region failback", ActivityKind.Client);
-        activity?.SetTag("db.system.name", "redis");
-        activity?.SetTag("redis.region", region);
         try
         {
-            var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
-            await using var turnScope = turn.ConfigureAwait(false);
-            var (last, _) = await ReadAsync(cancellationToken).ConfigureAwait(false);
-            if (last is not { } active || active.Region == region)
+            return await OperateAsync("redis region failback", region, async activity =>
             {
-                throw new RegionException($"Region '{region}' is active and needs no failback.");
-            }
-            return await new RegionFailback(Servers(region), Other(region), this, _logger)
-                .RunAsync(active, file, filesOf, activity, cancellationToken).ConfigureAwait(false);
+                var (last, _) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+                return last is { } active && active.Region != region
+                    ? await new RegionFailback(Servers(region), Other(region), this, _logger)
+                        .RunAsync(active, file, filesOf, activity, cancellationToken).ConfigureAwait(false)
+                    : throw new RegionException($"Region '{region}' is active and needs no failback.");
+            }, cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception e)
+        catch (Exception e) when (RegionPromotion.IsAway(e, cancellationToken))
         {
-            activity.Fail(e);
-            if (RegionPromotion.IsAway(e, cancellationToken))
-            {
-                throw new RegionException($"A Redis node failed during the operation: {e.Message}", isChanged: false, e);
-            }
-            throw;
+            throw new RegionException($"A Redis node failed during the operation: {e.Message}", isChanged: false, e);
         }
     }
 
@@ -254,14 +240,14 @@ public sealed partial class RegionOperator : IAsyncDisposable
     {
         var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         await using var turnScope = turn.ConfigureAwait(false);
-        var (last, holder) = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (last is not { } active || holder != active.Region)
         {
             throw new RegionException("No region accepts writes at the moment. Check that its agents are running, or promote a region.");
         }
         var result = await new RegionRestore(Servers(active.Region), Other(active.Region), _logger)
             .RunAsync(active, loaded, progress, cancellationToken).ConfigureAwait(false);
-        return (await ReadAsync(CancellationToken.None).ConfigureAwait(false)).Last == last ? result
+        return (await Witnesses.ReadAsync(CancellationToken.None).ConfigureAwait(false)).Last == last ? result
             : throw new RegionException("A different region became active during the restore, and may contain only part of the backup.",
                 isChanged: true);
     }
@@ -282,11 +268,7 @@ public sealed partial class RegionOperator : IAsyncDisposable
         string region, bool acceptLoss, Activity? activity, CancellationToken cancellationToken)
     {
         var began = _clock.GetTimestamp();
-        var (last, holder) = await ReadAsync(cancellationToken).ConfigureAwait(false);
-        if (last is not { } active)
-        {
-            throw new RegionException("No region has been active yet. Start the agents of the initial region, which make it active.");
-        }
+        var (active, holder) = await ReadActiveAsync(cancellationToken).ConfigureAwait(false);
         if (holder == region && active.Region == region)
         {
             throw new RegionException($"Region '{region}' is already active, epoch {active.Epoch}.");
@@ -347,22 +329,26 @@ public sealed partial class RegionOperator : IAsyncDisposable
             && !_options[region].HasServer(primary);
 
     /// <summary>Runs an operation, unless another one is already running in any process.</summary>
-    private async Task<T> OperateAsync<T>(string name, string region, bool isPlanned, Func<Activity?, Task<T>> operation,
-        CancellationToken cancellationToken)
-        where T : class
+    private Task<RegionPromotionResult> ActivateAsync(string name, string region, bool isPlanned,
+        Func<Activity?, Task<RegionPromotionResult>> operation, CancellationToken cancellationToken)
+        => OperateAsync(name, region, async activity =>
+        {
+            activity?.SetTag("redis.region.planned", isPlanned);
+            var result = await operation(activity).ConfigureAwait(false);
+            RegionMetrics.Promotions.Add(1, RegionMetrics.Of(region), new("redis.region.planned", isPlanned));
+            return result;
+        }, cancellationToken);
+
+    private async Task<T> OperateAsync<T>(
+        string name, string region, Func<Activity?, Task<T>> operation, CancellationToken cancellationToken)
     {
         _ = _options[region];
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(name, ActivityKind.Client);
-        activity?.SetTag("db.system.name", "redis");
-        activity?.SetTag("redis.region", region);
-        activity?.SetTag("redis.region.planned", isPlanned);
+        using var activity = CoordinationDiagnostics.StartClientSpan(name)?.SetTag("redis.region", region);
         try
         {
             var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
             await using var turnScope = turn.ConfigureAwait(false);
-            var result = await operation(activity).ConfigureAwait(false);
-            RegionMetrics.Promotions.Add(1, RegionMetrics.Of(region), new("redis.region.planned", isPlanned));
-            return result;
+            return await operation(activity).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -384,8 +370,9 @@ public sealed partial class RegionOperator : IAsyncDisposable
         }
     }
 
-    private async Task<(RegionPermit? Last, string? Holder)> ReadAsync(CancellationToken cancellationToken)
-        => await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+    private async Task<(RegionPermit Active, string? Holder)> ReadActiveAsync(CancellationToken cancellationToken)
+        => await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false) is ({ } active, var holder) ? (active, holder)
+            : throw new RegionException("No region has been active yet. Start the agents of the initial region, which make it active.");
 }
 
 /// <summary>Describes the state of both regions. Immutable.</summary>

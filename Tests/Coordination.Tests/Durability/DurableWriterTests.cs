@@ -189,8 +189,7 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
         Replica.Freeze();
         var sent = writer.EvaluateAsync(s_count, ["disposed"], [], Durability.Replica, default);
         await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("disposed"), "the first write is applied");
-        // The queue has room for 16 writes, so the other writes wait until there is room. With this many waiting writes, the writer also
-        // uses its second connection.
+        // The queue has room for 16 writes, so the other writes wait until there is room.
         var queued = Enumerable.Range(0, 20).Select(_ => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Replica, default))
             .ToArray();
 
@@ -198,17 +197,10 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
         await writer.DisposeAsync();
 
         await Assert.ThrowsAsync<NotDurableException>(() => sent);
-        var sentToo = 0;
-        foreach (var write in queued)
-        {
-            var thrown = await Assert.ThrowsAnyAsync<Exception>(() => write);
-            sentToo += thrown is NotDurableException ? 1 : 0;
-            Assert.True(thrown is NotDurableException or ObjectDisposedException, thrown.ToString());
-        }
-        Assert.InRange(sentToo, 0, 1);
+        await Assert.AllAsync(queued, write => Assert.ThrowsAsync<ObjectDisposedException>(() => write));
         await Assert.ThrowsAsync<ObjectDisposedException>(() => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Replica, default));
         await Assert.ThrowsAsync<ObjectDisposedException>(() => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Memory, default));
-        Assert.Equal(sentToo, (int)await client.Database.StringGetAsync("queued"));
+        Assert.False(await client.Database.KeyExistsAsync("queued"));
     }
 
     [Fact]

@@ -214,18 +214,16 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis) : IClassFixtu
         // Otherwise, the Sentinels would turn the server into a replica again.
         Sentinels(s => s.Freeze());
 
-        // The writer sends the first write immediately. While this write waits, there are enough other writes for the writer to open its
-        // second connection.
-        var writes = Enumerable.Range(0, 50).Select(_ => CountAsync(writer)).ToArray();
-
-        foreach (var write in writes)
-        {
-            var thrown = await Assert.ThrowsAsync<NotDurableException>(() => write);
-            Assert.Equal((2, 1), (thrown.Required, thrown.Acknowledged));
-        }
-        Assert.Equal("master", (string?)(await admin.Database.ExecuteAsync("ROLE"))[0]);
         var clients = (string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!;
-        Assert.Equal(3, clients.Split(":durable-writer").Length);
+        var first = Assert.Single(clients.Split('\n'), line => line.Contains(":durable-writer", StringComparison.Ordinal));
+        await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", first.Split(' ')[0]["id=".Length..]);
+        // This write may be the one that notices the closed connection.
+        await Assert.ThrowsAnyAsync<Exception>(() => CountAsync(writer));
+
+        var thrown = await Assert.ThrowsAsync<NotDurableException>(() => CountAsync(writer));
+
+        Assert.Equal((2, 1), (thrown.Required, thrown.Acknowledged));
+        Assert.Equal("master", (string?)(await admin.Database.ExecuteAsync("ROLE"))[0]);
     }
 
     [Trait("Category", "Long")]

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Connection;
@@ -150,9 +151,7 @@ internal sealed class RedisPrimary(
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> EvaluateAsync(
         RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
-        => CommandSpan.IsWanted
-            ? TraceAsync(script, keys, arguments, cancellationToken)
-            : RunWithRetriesAsync(script, keys, arguments, cancellationToken);
+        => TraceAsync(script.Name, _ => RunWithRetriesAsync(script, keys, arguments, cancellationToken));
 
     /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
@@ -162,8 +161,19 @@ internal sealed class RedisPrimary(
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
     public Task<T> RunAsync<T>(
         RedisKey? key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
-        => CommandSpan.IsWanted ? TraceAsync(command, repeatable, key, cancellationToken)
-            : RunWithRetriesAsync(command, repeatable, key, cancellationToken);
+        => TraceAsync(script: null, async span =>
+        {
+            var profile = span is null ? null : CommandProfile.Begin(shared);
+            try
+            {
+                return await RetryAsync((database, _) => command(database), key, repeatable, isGuarded: false, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            finally
+            {
+                span?.SetCommands(profile!.FinishProfiling().Select(c => c.Command));
+            }
+        }).AsTask();
 
     /// <summary>Returns a section of <c>INFO</c> from the primary, and the address of the primary.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
@@ -259,10 +269,6 @@ internal sealed class RedisPrimary(
         }
     }
 
-    private Task<T> RunWithRetriesAsync<T>(
-        Func<IDatabase, Task<T>> command, bool repeatable, RedisKey? key, CancellationToken cancellationToken)
-        => RetryAsync((database, _) => command(database), key, repeatable, isGuarded: false, cancellationToken).AsTask();
-
     /// <summary>Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.</summary>
     /// <param name="sendAsync">
     /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the server needs the text of
@@ -331,18 +337,19 @@ internal sealed class RedisPrimary(
         }
     }
 
-    private ValueTask<RedisResult> TraceAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken)
-        => TraceScriptAsync(script.Name, () => RunWithRetriesAsync(script, keys, arguments, cancellationToken));
+    /// <summary>Runs a call in its own span, if the caller is traced.</summary>
+    /// <param name="script">The name of the script; null for other commands.</param>
+    /// <param name="runAsync">The call. It receives the span, or null if there is none.</param>
+    public ValueTask<T> TraceAsync<T>(string? script, Func<Activity?, ValueTask<T>> runAsync)
+        => CommandSpan.IsWanted ? RunInSpanAsync(script, runAsync) : runAsync(null);
 
-    /// <summary>Runs a script in its own span.</summary>
-    public async ValueTask<T> TraceScriptAsync<T>(string name, Func<ValueTask<T>> run)
+    private async ValueTask<T> RunInSpanAsync<T>(string? script, Func<Activity?, ValueTask<T>> runAsync)
     {
-        using var span = CommandSpan.StartScript(name);
+        using var span = script is null ? CoordinationDiagnostics.StartClientSpan("redis") : CommandSpan.StartScript(script);
         var start = Clock.GetTimestamp();
         try
         {
-            return await run().ConfigureAwait(false);
+            return await runAsync(span).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -351,30 +358,11 @@ internal sealed class RedisPrimary(
         }
         finally
         {
-            span?.SetServer(KnownEndPoint);
-            Route?.RecordDelay(span, start);
-        }
-    }
-
-    private async Task<T> TraceAsync<T>(
-        Func<IDatabase, Task<T>> command, bool repeatable, RedisKey? key, CancellationToken cancellationToken)
-    {
-        using var span = CommandSpan.StartCommands();
-        var start = Clock.GetTimestamp();
-        var profile = span is null ? null : CommandProfile.Begin(shared);
-        try
-        {
-            return await RunWithRetriesAsync(command, repeatable, key, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            span.Fail(e);
-            throw;
-        }
-        finally
-        {
-            span?.SetCommands(profile!.FinishProfiling().Select(c => c.Command));
-            span?.SetServer(KnownEndPoint);
+            // A durable write has already recorded the server of its own connection.
+            if (span is not null && span.GetTagItem("server.address") is null)
+            {
+                span.SetServer(KnownEndPoint);
+            }
             Route?.RecordDelay(span, start);
         }
     }

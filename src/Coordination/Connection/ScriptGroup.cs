@@ -40,7 +40,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> CallAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
         => CommandSpan.IsWanted
-            ? deployment.PrimaryOf(keys).TraceScriptAsync(script.Name, () => QueueAsync(deployment, keys, arguments))
+            ? deployment.PrimaryOf(keys).TraceAsync(script.Name, _ => QueueAsync(deployment, keys, arguments))
             : QueueAsync(deployment, keys, arguments);
 
     /// <summary>Sends the calls that have arrived since the last group.</summary>

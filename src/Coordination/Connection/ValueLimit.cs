@@ -20,7 +20,11 @@ internal static class ValueLimit
     /// <exception cref="RedisServerException">An argument is too long.</exception>
     public static async ValueTask CheckAsync(RedisPrimary primary, RedisValue[] arguments, CancellationToken cancellationToken)
     {
-        var longest = arguments.Length == 0 ? 0 : arguments.Max(static argument => argument.Length());
+        var longest = 0L;
+        foreach (var argument in arguments)
+        {
+            longest = Math.Max(longest, argument.Length());
+        }
         if (longest > LowestMax && await ReadMaxAsync(primary, cancellationToken).ConfigureAwait(false) is var max && longest > max)
         {
             throw new RedisServerException(RedisErrorKind.UnknownError, CommandFlags.None,

@@ -13,17 +13,10 @@ internal static class CommandSpan
     public static bool IsWanted => CoordinationDiagnostics.ActivitySource.HasListeners() && Activity.Current is not null;
 
     /// <summary>Starts a span that is named after a script.</summary>
-    public static Activity? StartScript(string script)
-    {
-        var span = Start(script);
-        span?.SetTag("db.operation.name", "EVALSHA");
-        span?.SetTag("db.stored_procedure.name", script);
-        return span;
-    }
+    public static Activity? StartScript(string script) => CoordinationDiagnostics.StartClientSpan(script)
+        ?.SetTag("db.operation.name", "EVALSHA").SetTag("db.stored_procedure.name", script);
 
-    /// <summary>Starts a span for commands that are not known yet. Call <see cref="SetCommands"/> later to name the span.</summary>
-    public static Activity? StartCommands() => Start("redis");
-
+    /// <summary>Names a span after the commands that were sent in it.</summary>
     public static void SetCommands(this Activity span, IEnumerable<string> commands)
     {
         var names = string.Join(' ', commands.Distinct());
@@ -48,12 +41,5 @@ internal static class CommandSpan
             span.SetTag("server.address", address);
             span.SetTag("server.port", port);
         }
-    }
-
-    private static Activity? Start(string name)
-    {
-        var span = CoordinationDiagnostics.ActivitySource.StartActivity(name, ActivityKind.Client);
-        span?.SetTag("db.system.name", "redis");
-        return span;
     }
 }

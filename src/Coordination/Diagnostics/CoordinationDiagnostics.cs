@@ -30,6 +30,10 @@ public static class CoordinationDiagnostics
     internal static Histogram<double> Duration(string name, string description)
         => Meter.CreateHistogram(name, "s", description, tags: null, s_durationBuckets);
 
+    /// <summary>Starts the span of an operation on Redis.</summary>
+    internal static Activity? StartClientSpan(string name)
+        => ActivitySource.StartActivity(name, ActivityKind.Client)?.SetTag("db.system.name", "redis");
+
     /// <summary>Starts a span that does not become the current one. End it with <see cref="EndDetached"/>.</summary>
     internal static Activity? StartDetached(string name, ActivityKind kind, Activity? parent, in TagList tags = default)
     {

@@ -12,11 +12,8 @@ namespace AspireRedis.Coordination;
 /// <param name="connection">The connection to the primary.</param>
 /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
 /// <param name="writes">The writes.</param>
-/// <param name="acknowledged">The list that receives the acknowledged writes. Their callers have not received the results yet.</param>
-/// <param name="answered">The action to call when the primary has answered all writes. The replicas may need more time.</param>
 internal sealed class CommitRound(
-    RedisPrimary primary, CommitConnection connection, DurableWriterOptions options, List<DurableWrite> writes,
-    List<DurableWrite> acknowledged, Action answered)
+    RedisPrimary primary, CommitConnection connection, DurableWriterOptions options, List<DurableWrite> writes)
 {
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
 
@@ -63,8 +60,7 @@ internal sealed class CommitRound(
         }
         // WAIT covers all earlier writes on the same connection.
         var acknowledging = WaitAsync(required);
-        // If all writes succeed, this method resumes only once, after the reply to WAIT. That reply arrives last.
-        await Task.WhenAny(acknowledging, AnyFailureAsync(replies)).ConfigureAwait(false);
+        await Task.WhenAll((Task[])replies).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var resent = false;
         if (!Array.TrueForAll(replies, static r => r.IsCompletedSuccessfully))
         {
@@ -147,25 +143,6 @@ internal sealed class CommitRound(
                 return more;
             }
         }
-    }
-
-    /// <summary>
-    /// Returns a task that completes when all replies have arrived, if at least one is an error. Otherwise, it never completes.
-    /// </summary>
-    private Task AnyFailureAsync(Task<RedisResult>[] replies)
-    {
-        var failed = new TaskCompletionSource();
-        _ = Task.WhenAll((Task[])replies).ContinueWith(all =>
-        {
-            answered();
-            if (!all.IsCompletedSuccessfully)
-            {
-                // Read the exception. Otherwise, .NET would report it as unobserved.
-                _ = all.Exception;
-                failed.SetResult();
-            }
-        }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        return failed.Task;
     }
 
     /// <summary>Sends the full text of each script that is not in the server's cache.</summary>
@@ -288,7 +265,6 @@ internal sealed class CommitRound(
         if (acknowledgement.IsEnough && (acknowledgement.OnDisk || write.Durability != Durability.Fsync))
         {
             write.Succeed(result, primary.Route);
-            acknowledged.Add(write);
         }
         else
         {

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Net;
-using System.Threading.Tasks.Sources;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
@@ -11,14 +10,11 @@ namespace AspireRedis.Coordination;
 internal sealed class DurableWrite(
     RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, Activity? span, TimeProvider clock,
     CancellationToken cancellationToken)
-    : IValueTaskSource<RedisResult>
 {
     private readonly long _start = clock.GetTimestamp();
 
-    // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes. Complete can override this.
-    private ManualResetValueTaskSourceCore<RedisResult> _completion = new() { RunContinuationsAsynchronously = true };
-    private RedisResult? _result;
-    private bool _isEnding;
+    // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes.
+    private readonly TaskCompletionSource<RedisResult> _completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private bool _mayBeApplied;
 
     public Durability Durability => durability;
@@ -41,8 +37,11 @@ internal sealed class DurableWrite(
     /// <summary>Gets the time since the caller requested the write.</summary>
     public TimeSpan Age => clock.GetElapsedTime(_start);
 
-    /// <summary>Gets the result of the script, which is available when the write has been acknowledged. Await it only once.</summary>
-    public ValueTask<RedisResult> Completion => new(this, _completion.Version);
+    /// <summary>Gets a value indicating whether the caller has stopped waiting. Such a write must not be sent.</summary>
+    public bool IsCancelled => cancellationToken.IsCancellationRequested;
+
+    /// <summary>Gets the result of the script, which is available when the write has been acknowledged.</summary>
+    public Task<RedisResult> Completion => _completion.Task;
 
     public Task<RedisResult> SendHashAsync(DedicatedConnection connection)
     {
@@ -71,56 +70,24 @@ internal sealed class DurableWrite(
 
     public Task<RedisResult> SendTextAsync(DedicatedConnection connection) => script.SendTextAsync(connection.Database, keys, arguments);
 
-    /// <summary>Completes the write if its caller has cancelled it.</summary>
-    /// <returns>false if the caller has not cancelled it.</returns>
-    public bool TryCancel()
-    {
-        if (!cancellationToken.IsCancellationRequested)
-        {
-            return false;
-        }
-        Cancel();
-        return true;
-    }
-
     /// <summary>Ends the caller's wait. The write may still be applied.</summary>
-    public void Cancel()
-    {
-        if (TryEnd())
-        {
-            _completion.SetException(new OperationCanceledException(cancellationToken));
-        }
-    }
+    public void Cancel() => _completion.TrySetCanceled(cancellationToken);
 
-    /// <summary>Stores the result of an acknowledged write. <see cref="Complete"/> returns it to the caller.</summary>
+    /// <summary>Completes an acknowledged write.</summary>
     public void Succeed(RedisResult result, PrimaryRoute? route)
     {
         route?.Observer.OnCommandSucceeded(_start);
-        _result = result;
-    }
-
-    /// <summary>Returns the stored result to the caller.</summary>
-    /// <param name="here">true to run the caller's code on this thread, which must have nothing else to do.</param>
-    public void Complete(bool here)
-    {
-        if (TryEnd())
-        {
-            _completion.RunContinuationsAsynchronously = !here;
-            _completion.SetResult(_result!);
-        }
+        _completion.TrySetResult(result);
     }
 
     /// <summary>Completes the write with an exception.</summary>
     public void Fail(Exception exception)
     {
-        if (TryEnd())
-        {
-            exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
-            // A write that a new primary has inherited was applied by the old one.
-            var isUnknown = (_mayBeApplied || Inherited is not null)
-                && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException);
-            _completion.SetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
-        }
+        exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
+        // A write that a new primary has inherited was applied by the old one.
+        var isUnknown = (_mayBeApplied || Inherited is not null)
+            && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException);
+        _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
     }
 
     /// <summary>Completes the write with an exception after a failed attempt, unless the write can be retried.</summary>
@@ -145,14 +112,4 @@ internal sealed class DurableWrite(
             : new RedisUnavailableException(exception));
         return true;
     }
-
-    RedisResult IValueTaskSource<RedisResult>.GetResult(short token) => _completion.GetResult(token);
-
-    ValueTaskSourceStatus IValueTaskSource<RedisResult>.GetStatus(short token) => _completion.GetStatus(token);
-
-    void IValueTaskSource<RedisResult>.OnCompleted(
-        Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags)
-        => _completion.OnCompleted(continuation, state, token, flags);
-
-    private bool TryEnd() => !Interlocked.Exchange(ref _isEnding, true);
 }

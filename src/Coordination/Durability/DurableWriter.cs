@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Runtime.CompilerServices;
-using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
@@ -83,31 +81,13 @@ internal sealed class DurableWriter : IAsyncDisposable
             return await _deployment.EvaluateAsync(script, keys, arguments, cancellationToken).ConfigureAwait(false);
         }
         var primary = _deployment.PrimaryOf(keys);
-        using var span = CommandSpan.IsWanted ? CommandSpan.StartScript(script.Name) : null;
-        var start = primary.Clock.GetTimestamp();
-        try
-        {
-            return await CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            span.Fail(e);
-            throw;
-        }
-        finally
-        {
-            primary.Route?.RecordDelay(span, start);
-        }
+        return await primary.TraceAsync(script.Name, span => CommitAsync(primary, script, keys, arguments, durability, span,
+            cancellationToken)).ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Works like <see cref="EvaluateAsync"/> for levels above <see cref="Durability.Memory"/>, but uses the caller's span.
-    /// </summary>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    internal async ValueTask<RedisResult> CommitAsync(RedisPrimary primary, RedisScript script, RedisKey[] keys, RedisValue[] arguments,
+    private async ValueTask<RedisResult> CommitAsync(RedisPrimary primary, RedisScript script, RedisKey[] keys, RedisValue[] arguments,
         Durability durability, Activity? span, CancellationToken cancellationToken)
     {
-        ObjectDisposedException.ThrowIf(_stopped.IsCancellationRequested, this);
         if (durability is < Durability.Memory or > Durability.Region)
         {
             throw new ArgumentOutOfRangeException(nameof(durability), durability, "This level of durability does not exist.");

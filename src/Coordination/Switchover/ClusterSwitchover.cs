@@ -72,14 +72,13 @@ public sealed class ClusterSwitchover
     {
         options ??= new PlannedSwitchoverOptions();
         options.Validate();
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis switchover", ActivityKind.Client);
-        activity?.SetTag("db.system.name", "redis");
+        using var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
         var began = _clock.GetTimestamp();
         var links = new Dictionary<EndPoint, NodeLink>();
         try
         {
             var views = await FindNodesAsync(links, cancellationToken).ConfigureAwait(false);
-            var (from, replica) = await FindReplicaAsync(KeySlot.Of(key), views, links, options, cancellationToken).ConfigureAwait(false);
+            var (from, replica) = await FindReplicaAsync(KeySlot.Of(key), views, links, cancellationToken).ConfigureAwait(false);
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from.Address!));
             await WaitForOldVotesToExpireAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
@@ -90,13 +89,13 @@ public sealed class ClusterSwitchover
             await PromotedAsync(links[replica.Address!]).ConfigureAwait(false);
             var paused = _clock.GetElapsedTime(asked);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(replica.Address!));
-            await WaitForAgreementAsync(KeySlot.Of(key), replica, from, links, options).ConfigureAwait(false);
+            await WaitForAgreementAsync(KeySlot.Of(key), replica, from, links).ConfigureAwait(false);
             var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, _clock.GetElapsedTime(began));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for at most {Paused:0} ms.",
                 EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), paused.TotalMilliseconds);
             return result;
         }
-        catch (Exception e) when (e is IOException or TimeoutException || e.IsRedisError())
+        catch (Exception e) when (e.IsRedisError())
         {
             activity.Fail(e);
             throw new SwitchoverException(
@@ -142,7 +141,7 @@ public sealed class ClusterSwitchover
 
     /// <summary>Returns the primary that serves a slot, and the replica that is the most up to date.</summary>
     private async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(int slot, List<ClusterView> views,
-        Dictionary<EndPoint, NodeLink> links, PlannedSwitchoverOptions options, CancellationToken cancellationToken)
+        Dictionary<EndPoint, NodeLink> links, CancellationToken cancellationToken)
     {
         var claims = new SlotClaims(_clock);
         views.ForEach(v => claims.Apply(v));
@@ -227,7 +226,7 @@ public sealed class ClusterSwitchover
     /// Waits until all nodes that answer report the new primary for the slot. The old primary must be one of these nodes.
     /// </summary>
     private async Task WaitForAgreementAsync(int slot, ClusterNodeState promoted, ClusterNodeState former,
-        Dictionary<EndPoint, NodeLink> links, PlannedSwitchoverOptions options)
+        Dictionary<EndPoint, NodeLink> links)
     {
         var began = _clock.GetTimestamp();
         while (true)

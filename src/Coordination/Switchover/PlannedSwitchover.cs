@@ -74,8 +74,7 @@ public sealed class PlannedSwitchover
     {
         options ??= new PlannedSwitchoverOptions();
         options.Validate();
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity("redis switchover", ActivityKind.Client);
-        activity?.SetTag("db.system.name", "redis");
+        using var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
         var began = _clock.GetTimestamp();
         var links = new List<SentinelMonitor>();
         var probes = new List<NodeLink>();
@@ -85,12 +84,14 @@ public sealed class PlannedSwitchover
             var (from, sentinel) = FindPrimary(links, majority);
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
             var primary = LinkTo(from, probes);
-            var replicas = await FindReplicasAsync(primary, options, probes, cancellationToken).ConfigureAwait(false);
+            var replicas = await FindReplicasAsync(primary, probes, cancellationToken).ConfigureAwait(false);
             var canary = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
             await using var canaryScope = canary.ConfigureAwait(false);
             var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
                 .ConfigureAwait(false);
-            await KeepRoleAsync(primary).ConfigureAwait(false);
+            // Saves the new role only now that writes have resumed, because this waits for the disk.
+            await TryAsync(primary, LogLevel.Information, "If the server restarts before Sentinel notices its role, it starts as a primary.",
+                "CONFIG", "REWRITE").ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
             if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_probe).ConfigureAwait(false))
             {
@@ -165,8 +166,7 @@ public sealed class PlannedSwitchover
             : throw new SwitchoverException("No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
     }
 
-    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, PlannedSwitchoverOptions options, List<NodeLink> probes,
-        CancellationToken cancellationToken)
+    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, List<NodeLink> probes, CancellationToken cancellationToken)
     {
         var role = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
         if (!role.IsPrimary)
@@ -288,7 +288,9 @@ public sealed class PlannedSwitchover
             activity?.AddEvent(new ActivityEvent("promoted"));
             // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
             // writes, and the clients send them to the new one.
-            await DemoteAsync(primary, promoted).ConfigureAwait(false);
+            var (host, port) = NodeAddress.HostAndPort(promoted.Node);
+            await TryAsync(primary, LogLevel.Warning, "Sentinel will demote the server later.", "REPLICAOF", host, port)
+                .ConfigureAwait(false);
             return (promoted, _clock.GetElapsedTime(paused));
         }
         catch (Exception e) when (promoted is null)
@@ -298,7 +300,11 @@ public sealed class PlannedSwitchover
         }
         finally
         {
-            await ResumeAsync(primary, promoted ?? primary).ConfigureAwait(false);
+            await TryAsync(primary, LogLevel.Warning, "Writes resume when the pause expires.", "CLIENT", "UNPAUSE").ConfigureAwait(false);
+            if (promoted is null)
+            {
+                await TryAsync(primary, LogLevel.Debug, "The key will expire.", "DEL", PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
+            }
         }
 
         void ThrowIfTooLate(string what)
@@ -332,63 +338,16 @@ public sealed class PlannedSwitchover
         return null;
     }
 
-    private async Task DemoteAsync(NodeLink former, NodeLink promoted)
-    {
-        var (host, port) = NodeAddress.HostAndPort(promoted.Node);
-        try
-        {
-            await former.ExecuteAsync(CancellationToken.None, "REPLICAOF", host, port).ConfigureAwait(false);
-        }
-        catch (Exception e) when (e.IsRedisError())
-        {
-            // The server may have failed. Sentinel will demote it when it is available again.
-            _logger.LogWarning("Could not demote {Primary}. Sentinel will do so later. {Reason}", Text(former.Node), e.Message);
-        }
-    }
-
-    /// <summary>
-    /// Saves the new role of the old primary in the server's configuration file. Otherwise, the server would start as a primary again if
-    /// it restarted before Sentinel noticed the new role.
-    /// </summary>
-    /// <remarks>Call this after writes have resumed, because it waits for the disk. The switchover succeeds even if this fails.</remarks>
-    private async Task KeepRoleAsync(NodeLink former)
+    /// <summary>Sends a command that the switchover can succeed without. If the command fails, logs the consequence.</summary>
+    private async Task TryAsync(NodeLink server, LogLevel level, string consequence, params object[] command)
     {
         try
         {
-            await former.ExecuteAsync(CancellationToken.None, "CONFIG", "REWRITE").ConfigureAwait(false);
-        }
-        catch (RedisServerException e)
-        {
-            _logger.LogDebug(e, "{Primary} could not save its new role in its configuration file.", Text(former.Node));
+            await server.ExecuteAsync(CancellationToken.None, command).ConfigureAwait(false);
         }
         catch (Exception e) when (e.IsRedisError())
         {
-            _logger.LogWarning("{Primary} may not have saved its new role in its configuration file: {Reason}",
-                Text(former.Node), e.Message);
-        }
-    }
-
-    private async Task ResumeAsync(NodeLink former, NodeLink current)
-    {
-        try
-        {
-            await former.ExecuteAsync(CancellationToken.None, "CLIENT", "UNPAUSE").ConfigureAwait(false);
-        }
-        catch (Exception e) when (e.IsRedisError())
-        {
-            _logger.LogWarning("Could not resume writes on {Primary}. They resume automatically when the pause times out. {Reason}",
-                Text(former.Node), e.Message);
-        }
-        if (ReferenceEquals(former, current))
-        {
-            try
-            {
-                await current.ExecuteAsync(CancellationToken.None, "DEL", PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
-            }
-            catch (Exception e) when (e.IsRedisError())
-            {
-                _logger.LogDebug(e, "Could not delete the switchover key. It expires automatically.");
-            }
+            _logger.Log(level, "{Command} failed on {Server}: {Reason} {Consequence}", command[0], server.Name, e.Message, consequence);
         }
     }
 
