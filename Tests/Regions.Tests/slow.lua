@@ -1,6 +1,8 @@
--- Runs for a long time. KEYS: key that is written at the end, key that is written at the beginning. ARGV: number of steps.
-redis.call('SET', KEYS[2], '1')
-local n = 0
-for i = 1, tonumber(ARGV[1]) do n = n + i % 3 end
-redis.call('SET', KEYS[1], n)
-return n
+-- Writes KEYS[1] after the key KEYS[2] should have expired.
+local function now()
+  local time = redis.call('TIME')
+  return time[1] * 1000 + time[2] / 1000
+end
+local later = redis.call('PEXPIRETIME', KEYS[2]) + 100
+repeat until now() > later
+redis.call('SET', KEYS[1], '1')
