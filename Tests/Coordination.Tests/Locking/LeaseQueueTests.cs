@@ -14,6 +14,18 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
+    public async Task Check_of_a_hand_off_ends_if_the_lease_is_free_and_nobody_waits()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var script = new LeaseScript(client.Deployment);
+        var giver = new LeaseWaiter("deserted", script.KeysOf("deserted", s_long), "giver", s_long);
+
+        Assert.Equal(0, (long)await script.RunAsync("reassign", giver));
+
+        await NothingIsLeftAsync(client, "deserted");
+    }
+
+    [Fact]
     public async Task Waiters_of_two_processes_get_the_lease_in_the_order_in_which_they_came()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -234,6 +234,15 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public void Sliding_window_is_empty_after_all_permits_were_returned()
+    {
+        var clock = Clock(new SlidingWindowLimit { Policy = "returned", PermitLimit = 10, Window = TimeSpan.FromSeconds(1) });
+        clock.Ask(Start, -7, clock.Ask(Start, 7).Ticket);
+
+        Assert.Equal(1, clock.Ask(Start, 10).Outcome);
+    }
+
+    [Fact]
     public void Rejected_caller_retries_when_another_process_has_returned_its_extra_permits()
     {
         TimedRateLimit[] limits =
