@@ -13,7 +13,8 @@ internal static class ExternalProgram
     public static async Task<string> RunAsync(string program, IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
         var command = string.Join(' ', arguments.Prepend(program));
-        using var process = new Process { StartInfo = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true } };
+        using var process = new Process();
+        process.StartInfo = new(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
         try
         {
             process.Start();
