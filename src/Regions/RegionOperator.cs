@@ -372,7 +372,7 @@ public sealed partial class RegionOperator : IAsyncDisposable
 
     private async Task<(RegionPermit Active, string? Holder)> ReadActiveAsync(CancellationToken cancellationToken)
         => await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false) is ({ } active, var holder) ? (active, holder)
-            : throw new RegionException("No region has been active yet. Start the agents of the initial region, which make it active.");
+            : throw new RegionException("No region has been active yet. Start the agents in the initial region to activate it.");
 }
 
 /// <summary>Describes the state of both regions. Immutable.</summary>

@@ -2,7 +2,7 @@ using Xunit.Abstractions;
 
 namespace AspireRedis.Coordination.Tests.Support;
 
-/// <summary>Starts the test classes that wait longest first. Otherwise, the run can end with one of them and idle processors.</summary>
+/// <summary>Moves slow test classes to the front. If one of them started last, the processors would be idle while it runs.</summary>
 public sealed class LongestFirst : ITestCollectionOrderer
 {
     private static readonly string[] s_longest =
@@ -12,7 +12,7 @@ public sealed class LongestFirst : ITestCollectionOrderer
         nameof(Locking.LeaseQueueTests), nameof(Jobs.JobAttemptTests), nameof(Failover.RedisFailureTests),
     ];
 
-    // The name of a class's own collection ends with the name of the class.
+    // By default, xUnit puts each test class in its own collection, whose name ends with the class name.
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections)
         => testCollections.OrderByDescending(collection => s_longest.Contains(collection.DisplayName.Split('.')[^1]));
 }

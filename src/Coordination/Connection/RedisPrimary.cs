@@ -339,7 +339,7 @@ internal sealed class RedisPrimary(
 
     /// <summary>Runs a call in its own span, if the caller is traced.</summary>
     /// <param name="script">The name of the script; null for other commands.</param>
-    /// <param name="runAsync">The call. It receives the span, or null if there is none.</param>
+    /// <param name="runAsync">The call. Its argument is the span, or null if no span was started.</param>
     public ValueTask<T> TraceAsync<T>(string? script, Func<Activity?, ValueTask<T>> runAsync)
         => CommandSpan.IsWanted ? RunInSpanAsync(script, runAsync) : runAsync(null);
 
@@ -358,7 +358,7 @@ internal sealed class RedisPrimary(
         }
         finally
         {
-            // A durable write has already recorded the server of its own connection.
+            // A durable write uses another connection, and has already tagged the span with that server's address.
             if (span is not null && span.GetTagItem("server.address") is null)
             {
                 span.SetServer(KnownEndPoint);

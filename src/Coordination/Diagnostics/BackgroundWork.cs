@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Diagnostics;
 /// <param name="workAsync">The work. It receives <see cref="Stopping"/>.</param>
 internal sealed class BackgroundWork(object owner, Func<CancellationToken, Task> workAsync) : IAsyncDisposable
 {
-    // Never disposed, because callers may still read the token. Without a timer, the source holds no resources.
+    // Never disposed, because callers may still read the token. A token source without a timer needs no disposal.
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _lock = new();
     private Task? _running;

@@ -16,7 +16,7 @@ internal static class CommandSpan
     public static Activity? StartScript(string script) => CoordinationDiagnostics.StartClientSpan(script)
         ?.SetTag("db.operation.name", "EVALSHA").SetTag("db.stored_procedure.name", script);
 
-    /// <summary>Names a span after the commands that were sent in it.</summary>
+    /// <summary>Builds a span's name from the commands that were sent during the span.</summary>
     public static void SetCommands(this Activity span, IEnumerable<string> commands)
     {
         var names = string.Join(' ', commands.Distinct());

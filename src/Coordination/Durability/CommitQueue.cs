@@ -30,8 +30,8 @@ internal sealed class CommitQueue : IAsyncDisposable
         RedisPrimary primary, DurableWriterOptions options, CancellationToken stopped, Func<RedisKey, CommitQueue>? queueOf = null)
     {
         (_primary, _options, _stopped, _queueOf) = (primary, options, stopped, queueOf);
-        // Without a limit, writes would accumulate while the primary does not answer. Synchronous continuations let a caller send a
-        // single write on its own thread.
+        // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously, so an idle
+        // queue sends a write on the caller's thread.
         _queue = Channel.CreateBounded<DurableWrite>(
             new BoundedChannelOptions(options.MaxBatch * 16) { SingleReader = true, AllowSynchronousContinuations = true });
         _sending = Background.Start(SendAsync);

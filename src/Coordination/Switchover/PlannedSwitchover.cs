@@ -89,7 +89,7 @@ public sealed class PlannedSwitchover
             await using var canaryScope = canary.ConfigureAwait(false);
             var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
                 .ConfigureAwait(false);
-            // Saves the new role only now that writes have resumed, because this waits for the disk.
+            // Saving the new role waits for the disk, so do it after writes have resumed.
             await TryAsync(primary, LogLevel.Information, "If the server restarts before Sentinel notices its role, it starts as a primary.",
                 "CONFIG", "REWRITE").ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
@@ -338,7 +338,7 @@ public sealed class PlannedSwitchover
         return null;
     }
 
-    /// <summary>Sends a command that the switchover can succeed without. If the command fails, logs the consequence.</summary>
+    /// <summary>Sends a command that the switchover can succeed without. A failure is only logged.</summary>
     private async Task TryAsync(NodeLink server, LogLevel level, string consequence, params object[] command)
     {
         try

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Connection;
 /// <summary>Passes each step of a connection attempt on to another tunnel. Derived classes override the steps that they need.</summary>
 internal abstract class DelegatingTunnel(Tunnel? inner) : Tunnel
 {
-    /// <summary>Gets the tunnel that the options had before. It can map the addresses that Sentinels and nodes report.</summary>
+    /// <summary>Gets the tunnel that the options had before. That tunnel can translate reported addresses into reachable ones.</summary>
     public Tunnel? Inner => inner;
 
     public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
