@@ -24,6 +24,8 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
     {
         Replica.Thaw();
         await redis.Redis.WaitUntilCompleteAsync();
+        // Otherwise, the writer would send the text of the script only after WAIT, which blocks while the replica is suspended.
+        await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "SCRIPT", "LOAD", s_count.Text);
     }
 
     public Task DisposeAsync() => Task.CompletedTask;
@@ -201,6 +203,58 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
         await Assert.ThrowsAsync<ObjectDisposedException>(() => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Replica, default));
         await Assert.ThrowsAsync<ObjectDisposedException>(() => writer.EvaluateAsync(s_count, ["queued"], [], Durability.Memory, default));
         Assert.False(await client.Database.KeyExistsAsync("queued"));
+    }
+
+    [Fact]
+    public async Task Write_that_the_client_refuses_does_not_fail_the_others_in_its_group()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_patient);
+        Replica.Freeze();
+        var first = CountAsync([]);
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("neighbours"), "the first write is applied");
+        var (before, refused, after) = (CountAsync([]), CountAsync([.. Enumerable.Repeat<RedisValue>(1, 1_100_000)]), CountAsync([]));
+
+        Replica.Thaw();
+
+        await Assert.ThrowsAsync<RedisCommandException>(() => refused);
+        Assert.Equal([1, 2, 3], (await Task.WhenAll(first, before, after)).Select(count => (int)count));
+
+        Task<RedisResult> CountAsync(RedisValue[] arguments)
+            => writer.EvaluateAsync(s_count, ["neighbours"], arguments, Durability.Replica, default);
+    }
+
+    [Fact]
+    public async Task Applied_write_has_an_unknown_outcome_if_the_writer_is_disposed_before_the_retry()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var writer = client.CreateWriter(new() { AcknowledgeTimeout = s_patient.AcknowledgeTimeout, RetryTimeout = TimeSpan.FromHours(1) });
+        var set = RedisScript.FromText("set", "return redis.call('SET', KEYS[1], 1)", repeatable: true);
+        await client.Database.ExecuteAsync("SCRIPT", "LOAD", set.Text);
+        Replica.Freeze();
+        var write = writer.EvaluateAsync(set, ["interrupted"], [], Durability.Replica, default);
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("interrupted"), "the write is applied");
+
+        var disposing = writer.DisposeAsync();
+        await client.Database.ExecuteAsync("CLIENT", "KILL", "TYPE", "normal");
+        await disposing;
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => write);
+    }
+
+    [Fact]
+    public async Task Write_that_was_queued_for_too_long_fails_without_being_sent()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(new() { RetryTimeout = TimeSpan.Zero, MaxBatch = 1 });
+        Replica.Freeze();
+
+        // Each write that is sent waits a second for the replica.
+        var writes = Enumerable.Range(0, 3).Select(i => writer.EvaluateAsync(s_count, [$"late:{i}"], [], Durability.Replica, default))
+            .ToList();
+
+        await Assert.ThrowsAsync<RedisUnavailableException>(() => writes[^1]);
+        Assert.False(await client.Database.KeyExistsAsync("late:2"));
     }
 
     [Fact]

@@ -19,6 +19,13 @@ internal static class Background
         return result!;
     }
 
+    /// <summary>Keeps .NET from reporting the task's exception as unobserved if all callers have stopped waiting for the task.</summary>
+    public static Task<T> Observed<T>(this Task<T> task)
+    {
+        _ = task.ContinueWith(static t => t.Exception, default, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+        return task;
+    }
+
     private static ExecutionContext CaptureEmptyContext()
     {
         ExecutionContext? context = null;

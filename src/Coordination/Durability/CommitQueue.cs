@@ -65,7 +65,14 @@ internal sealed class CommitQueue : IAsyncDisposable
             // The group may still contain writes that must be retried. They stay in front of the new ones.
             while (_group.Count < _options.MaxBatch && _queue.Reader.TryRead(out var write))
             {
-                _group.Add(write);
+                if (write.Age < _options.RetryTimeout + _options.AcknowledgeTimeout)
+                {
+                    _group.Add(write);
+                }
+                else
+                {
+                    write.Fail(new RedisUnavailableException(new TimeoutException("The write waited too long behind other writes.")));
+                }
             }
             try
             {

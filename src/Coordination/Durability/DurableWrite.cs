@@ -61,14 +61,16 @@ internal sealed class DurableWrite(
         {
             return script.SendHashAsync(connection.Database, keys, arguments);
         }
-        catch (ArgumentException e)
+        catch (Exception e)
         {
-            // Without this, a null key or argument would make the writes of other callers fail too.
+            // Without this, a null key or too many arguments would make the writes of other callers fail too.
             return Task.FromException<RedisResult>(e);
         }
     }
 
-    public Task<RedisResult> SendTextAsync(DedicatedConnection connection) => script.SendTextAsync(connection.Database, keys, arguments);
+    // This method is async so that an exception fails only this write.
+    public async Task<RedisResult> SendTextAsync(DedicatedConnection connection)
+        => await script.SendTextAsync(connection.Database, keys, arguments).ConfigureAwait(false);
 
     /// <summary>Ends the caller's wait. The write may still be applied.</summary>
     public void Cancel() => _completion.TrySetCanceled(cancellationToken);
@@ -86,7 +88,7 @@ internal sealed class DurableWrite(
         exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
         // A write that a new primary has inherited was applied by the old one.
         var isUnknown = (_mayBeApplied || Inherited is not null)
-            && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException);
+            && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException or ObjectDisposedException);
         _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
     }
 

@@ -18,6 +18,7 @@ public sealed class DurableWriterOptions
     /// <summary>
     /// Gets or sets the maximum time for retries while no primary is available. The default is 5 s, which covers a failover if
     /// <c>down-after-milliseconds</c> is 2000. Zero disables retries, and the maximum is 30 days.
+    /// A write that is still queued after this time plus <see cref="AcknowledgeTimeout"/> fails without being sent.
     /// </summary>
     public TimeSpan RetryTimeout { get; set; } = RedisPrimary.RetryTimeout;
 

@@ -41,7 +41,7 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, D
                 || (check.Result.IsCompleted && group.Clock.GetElapsedTime(check.StartedAt) > s_maxAge))
             {
                 check.StartedAt = group.Clock.GetTimestamp();
-                check.Result = Background.Start(() => CheckAsync(last, durability, CancellationToken.None));
+                check.Result = Background.Start(() => CheckAsync(last, durability, CancellationToken.None).Observed());
                 last.BatchConfirmation = check;
             }
             return check.Result;
