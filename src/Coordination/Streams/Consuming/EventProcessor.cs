@@ -331,6 +331,11 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                     failure[..Math.Min(failure.Length, MaxRetryStackTrace)], (long)(untilRetry + s_failureGrace.TotalMilliseconds)])
                 .ConfigureAwait(false);
         }
+        catch (Exception e) when (RegionNotActiveException.IsCauseOf(e))
+        {
+            // The region monitor reports this, and the active region delivers the entry again.
+            return false;
+        }
         catch (Exception e)
         {
             // The entry is still pending and will be delivered again.
