@@ -331,7 +331,7 @@ internal sealed class RedisPrimary(
                 }
             }
         }
-        catch (Exception e) when (mayBeApplied && (RedisFailure.ImpliesNotApplied(e) || e is ObjectDisposedException))
+        catch (Exception e) when (mayBeApplied && RedisFailure.ImpliesNotApplied(e))
         {
             throw new RedisOutcomeUnknownException(e);
         }

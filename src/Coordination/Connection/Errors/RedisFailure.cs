@@ -59,7 +59,7 @@ public static class RedisFailure
     /// the earlier attempt may have been applied.
     /// </summary>
     internal static bool ImpliesNotApplied(Exception exception)
-        => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException;
+        => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException or ObjectDisposedException;
 
     /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
     internal static async Task<T> AsReadAsync<T>(this Task<T> call)
