@@ -5,6 +5,7 @@ using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 using Xunit.Abstractions;
 
@@ -128,6 +129,28 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     [Fact]
     public Task Planned_switchovers_can_follow_one_another() => SwitchOverAsync(turns: 3);
 
+    [Trait("Category", "Long")]
+    [Fact]
+    public async Task Switchover_does_not_wait_forever_for_old_votes_to_expire()
+    {
+        var tag = Tags.OfAll(redis.Cluster)[1];
+        await Switchover().RunAsync(tag);
+        await redis.Cluster.WaitUntilCompleteAsync();
+        var winner = redis.Cluster[await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag))];
+        await Switchover().RunAsync(tag);
+        await redis.Cluster.WaitUntilCompleteAsync();
+        var nodeTimeout = (string)((object?[])(await winner.ExecuteAsync(default, "CONFIG", "GET", "cluster-node-timeout"))!)[1]!;
+        await winner.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", "600000");
+        var clock = new FakeTimeProvider();
+
+        // Only the fake clock advances. The connection of the replica stays young, as it would if the replica kept reconnecting.
+        var switching = Switchover(clock).RunAsync(tag);
+        await Eventually.TrueAsync(() => { clock.Advance(TimeSpan.FromHours(1)); return switching.IsCompleted; }, "the switchover ends");
+
+        await winner.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", nodeTimeout);
+        Assert.Contains("does not stay connected", (await Assert.ThrowsAsync<SwitchoverException>(() => switching)).Message);
+    }
+
     private async Task SwitchOverAsync(int turns)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -241,8 +264,8 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         }
     }
 
-    private ClusterSwitchover Switchover() => new(
-        RedisConnectionString.Parse(redis.ConnectionString), NullLogger<ClusterSwitchover>.Instance);
+    private ClusterSwitchover Switchover(TimeProvider? clock = null) => new(
+        RedisConnectionString.Parse(redis.ConnectionString), NullLogger<ClusterSwitchover>.Instance, clock);
 
     private void Write(string what, Loads loads)
         => output.WriteLine($"{what}: longest waits {string.Join(", ", loads.Select(l => $"{l.Longest.TotalMilliseconds:0}"))} ms");

@@ -28,6 +28,9 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class ClusterSwitchover
 {
+    // The wait starts again if the replica reconnects to its primary.
+    private const int MaxWaitsForOldVotes = 2;
+
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
     // Redis itself cancels the switchover after 5 s.
@@ -184,7 +187,7 @@ public sealed class ClusterSwitchover
     private async Task WaitForOldVotesToExpireAsync(NodeLink replica, CancellationToken cancellationToken)
     {
         TimeSpan? retry = null;
-        while (true)
+        for (var waits = 0; ; waits++)
         {
             var replies = await replica.PipelineAsync(cancellationToken, ["CLUSTER", "INFO"], ["CLIENT", "LIST", "TYPE", "master"],
                 ["CONFIG", "GET", "cluster-node-timeout"]).ConfigureAwait(false);
@@ -200,6 +203,10 @@ public sealed class ClusterSwitchover
             if (age > retry)
             {
                 return;
+            }
+            if (waits == MaxWaitsForOldVotes)
+            {
+                throw new SwitchoverException($"Replica {replica.Name} is not ready: it does not stay connected to its primary.");
             }
             _logger.LogInformation("{Replica} may have won an election recently. The switchover will start in {Seconds:0} s.", replica.Name,
                 (retry - age).Value.TotalSeconds);
