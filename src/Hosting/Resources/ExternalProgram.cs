@@ -6,11 +6,10 @@ namespace AspireRedis.Hosting.Resources;
 /// <summary>Runs short-lived programs, such as the client of a container engine.</summary>
 internal static class ExternalProgram
 {
-    private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(1);
-
-    /// <summary>Runs a program and returns its output.</summary>
+    /// <summary>Runs a program and returns its output. The program is killed after <paramref name="timeoutSeconds"/>.</summary>
     /// <exception cref="InvalidOperationException">The program could not be started, failed, or timed out.</exception>
-    public static async Task<string> RunAsync(string program, IEnumerable<string> arguments, CancellationToken cancellationToken)
+    public static async Task<string> RunAsync(
+        string program, IEnumerable<string> arguments, CancellationToken cancellationToken, int timeoutSeconds = 30)
     {
         var command = string.Join(' ', arguments.Prepend(program));
         using var process = new Process();
@@ -20,8 +19,8 @@ internal static class ExternalProgram
             process.Start();
             var output = process.StandardOutput.ReadToEndAsync(cancellationToken);
             var error = process.StandardError.ReadToEndAsync(cancellationToken);
-            await Task.WhenAll(process.WaitForExitAsync(cancellationToken), output, error).WaitAsync(s_timeout, cancellationToken)
-                .ConfigureAwait(false);
+            await Task.WhenAll(process.WaitForExitAsync(cancellationToken), output, error)
+                .WaitAsync(TimeSpan.FromSeconds(timeoutSeconds), cancellationToken).ConfigureAwait(false);
             return process.ExitCode == 0 ? output.Result.Trim()
                 : throw new InvalidOperationException($"'{command}' failed: {error.Result.Trim()}");
         }
@@ -33,7 +32,7 @@ internal static class ExternalProgram
         {
             process.Kill(entireProcessTree: true);
             cancellationToken.ThrowIfCancellationRequested();
-            throw new InvalidOperationException($"'{command}' did not finish within {s_timeout.TotalSeconds} s.", e);
+            throw new InvalidOperationException($"'{command}' did not finish within {timeoutSeconds} s.", e);
         }
     }
 

@@ -40,5 +40,6 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
     }
 
     private Task<string> RunAsync(string script, CancellationToken cancellationToken)
-        => ExternalProgram.RunAsync(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory], cancellationToken);
+        => ExternalProgram.RunAsync(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory], cancellationToken,
+            timeoutSeconds: 60);
 }
