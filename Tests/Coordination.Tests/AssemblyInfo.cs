@@ -1,3 +1,2 @@
 // Tests spend most of their time waiting for servers, so more tests run in parallel than there are processors.
 [assembly: CollectionBehavior(MaxParallelThreads = 8)]
-[assembly: TestCollectionOrderer("AspireRedis.Coordination.Tests.Support.LongestFirst", "Coordination.Tests")]
