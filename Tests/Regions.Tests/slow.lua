@@ -1,4 +1,4 @@
--- Writes KEYS[1] after the key KEYS[2] should have expired.
+-- Waits until the expiry time of KEYS[2] has passed, and then writes KEYS[1].
 local function now()
   local time = redis.call('TIME')
   return time[1] * 1000 + time[2] / 1000

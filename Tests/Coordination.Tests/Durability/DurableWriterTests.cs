@@ -24,7 +24,7 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
     {
         Replica.Thaw();
         await redis.Redis.WaitUntilCompleteAsync();
-        // Otherwise, the writer would send the text of the script only after WAIT, which blocks while the replica is suspended.
+        // Load the script now. The writer sends an unknown script only after WAIT, which blocks while the replica is suspended.
         await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "SCRIPT", "LOAD", s_count.Text);
     }
 
