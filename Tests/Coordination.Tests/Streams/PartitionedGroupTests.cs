@@ -231,6 +231,49 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
+    public async Task New_owner_with_busy_handlers_keeps_a_large_backlog_in_order()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("backlog", 2);
+        await client.PublishAsync(topic, Enumerable.Range(0, 400).Select(n => new Numbered(n)));
+        await Task.WhenAll(topic.Keys.Select(key => client.Database.ReadWithoutAcknowledgingAsync(key, "g", "dead", 200)));
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var options = Options();
+        (options.BatchSize, options.MaxConcurrency) = (1, 1);
+        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, token) => gate.Task.WaitAsync(token));
+
+        // The owner claims 100 entries at a time. The rest becomes idle while it waits for the handler.
+        await Eventually.TrueAsync(async () => (await client.Database.StreamPendingMessagesAsync(topic.KeyOf("0"), "g", 200, "dead"))
+            .All(entry => entry.IdleTimeInMilliseconds > 1.5 * options.MinIdle.TotalMilliseconds), "the rest has been idle for long");
+        gate.SetResult();
+
+        await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0, "all events are handled");
+        Assert.All(group.Received.Select(m => m.Value.Number).Distinct().GroupBy(n => n % Digits), key => Assert.Equal(key.Order(), key));
+    }
+
+    [Fact]
+    public async Task Event_that_a_late_read_took_is_handled_before_newer_ones()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("late-read", 2);
+        var options = Options();
+        (options.Consumer, options.MinIdle) = ("owner", TimeSpan.FromMinutes(10));
+        await using var group = new RunningGroup<Numbered>(client, topic, options);
+        await client.PublishAsync(topic, new Numbered(5));
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer reads the partition");
+
+        // The consumer sent this read through a connection that it has closed since, so it never receives the reply.
+        var late = client.Database.CreateTransaction();
+        _ = late.StreamAddAsync(topic.KeyOf("5"), topic.Encode(new Numbered(15), "late"));
+        _ = late.StreamReadGroupAsync(topic.KeyOf("5"), "g", "owner", ">");
+        await late.ExecuteAsync();
+        await client.PublishAsync(topic, new Numbered(25));
+
+        await Eventually.TrueAsync(() => group.Received.Any(m => m.Value.Number == 25), "the newer event is handled");
+        Assert.Equal([5, 15, 25], group.Received.Select(m => m.Value.Number));
+    }
+
+    [Fact]
     public async Task An_owner_that_gives_a_partition_back_ends_what_it_has_in_hand_and_the_next_waits_for_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -101,14 +101,20 @@ internal sealed class GroupReader(
     /// <summary>Reads a partition with a script, which Redis rejects if another instance has taken over the partition.</summary>
     /// <remarks>
     /// One blocking read cannot span slots, so each partition would need a connection. Instead, publishers wake the reader with a message.
-    /// The method returns when the connection was replaced, because the new one may lead to a primary with other pending entries.
+    /// The method returns when the pending entries must be claimed again: the connection was replaced and may lead to another primary, or
+    /// Redis has assigned entries that never arrived.
     /// </remarks>
     private async Task ReadPartitionAsync(CancellationToken stopping)
     {
         var commands = await group.CommandsAsync(stopping).ConfigureAwait(false);
-        await pending.ResumeAsync(stopping).ConfigureAwait(false);
-        while (true)
+        LastId = await pending.ResumeAsync(stopping).ConfigureAwait(false);
+        for (var reclaimedAt = group.Clock.GetTimestamp(); ;)
         {
+            if (group.Clock.GetElapsedTime(reclaimedAt) >= group.Options.MinIdle / 3)
+            {
+                await pending.ReclaimAsync(stopping).ConfigureAwait(false);
+                reclaimedAt = group.Clock.GetTimestamp();
+            }
             await inFlight.WaitForRoomAsync(stopping).ConfigureAwait(false);
             if (commands != await group.CommandsAsync(stopping).ConfigureAwait(false))
             {
@@ -118,13 +124,17 @@ internal sealed class GroupReader(
             RedisResult reply;
             try
             {
-                reply = await group.EvaluateAsync(commands, s_readPartition, [group.Name, group.Consumer, count])
+                reply = await group.EvaluateAsync(commands, s_readPartition, [group.Name, group.Consumer, count, LastId])
                     .WaitAsync(s_replyTimeout, group.Clock, CancellationToken.None).ConfigureAwait(false);
             }
             catch (Exception e) when (e is not LeaseLostException)
             {
                 await GroupConnections.DiscardAsync(commands, e).ConfigureAwait(false);
                 throw;
+            }
+            if (reply.IsNull)
+            {
+                return;
             }
             if (!await DispatchAsync(StreamEntryReply.ParseAll(reply), count, commands, stopping).ConfigureAwait(false))
             {

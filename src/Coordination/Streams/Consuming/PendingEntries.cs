@@ -31,7 +31,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// Claims unfinished entries that Redis assigned to this consumer name before a restart or reconnect. In a partition, it also claims
     /// the entries of all other consumers, because only one instance reads the partition.
     /// </summary>
-    public async Task ResumeAsync(CancellationToken stopping)
+    /// <returns>The id of the last of these entries; 0-0 if there are none.</returns>
+    public async Task<string> ResumeAsync(CancellationToken stopping)
     {
         await LearnSizeAsync(stopping).ConfigureAwait(false);
         var last = "0-0";
@@ -42,6 +43,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
                 stopping).ConfigureAwait(false);
             last = ids[^1];
         }
+        return last;
     }
 
     /// <summary>Claims the entries of crashed instances, and removes the names of consumers that stopped long ago.</summary>

@@ -42,7 +42,9 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var refreshing = group.RepeatAsync("keep its entries", () => pending.RefreshAsync(closing.Token), closing.Token);
         var registering = presence is null ? Task.CompletedTask
             : group.RepeatAsync("register its name", () => presence.RegisterAsync(leaving.Token), leaving.Token);
-        var reclaiming = group.RepeatAsync("take over entries", () => pending.ReclaimAsync(stopping), stopping);
+        // The reader of a partition reclaims entries itself. A second loop could dispatch newer entries before older ones.
+        var reclaiming = group.Fence is not null ? Task.CompletedTask
+            : group.RepeatAsync("take over entries", () => pending.ReclaimAsync(stopping), stopping);
         try
         {
             await reader.RunAsync(stopping).ConfigureAwait(false);
