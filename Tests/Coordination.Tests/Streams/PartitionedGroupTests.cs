@@ -252,6 +252,19 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
+    public async Task Owner_returns_to_an_event_that_it_has_left_for_a_newer_instance()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("postponed", 2);
+        await client.PublishAsync(topic.With(events => events.Version = 2), new Numbered(5));
+        var options = Options();
+        options.NewerVersionsWait = options.MinIdle / 2;
+        await using var group = new RunningGroup<Numbered>(client, topic, options);
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync($"{topic.KeyOf("5")}:dead"), "the event is a dead letter");
+    }
+
+    [Fact]
     public async Task Event_that_a_late_read_took_is_handled_before_newer_ones()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -39,8 +39,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     // After this many deliveries without a result, an entry is suspected of crashing the process.
     private readonly int _maxOpen = Math.Min(group.Options.MaxDeliveries, 10);
 
-    // The times when this instance first and last received an entry with a newer schema version. After a pause longer than
-    // NewerVersionsWait, the first time is reset.
+    // The times when this instance first and last received an entry with a newer schema version. A long pause resets the first time.
+    // The pause must be longer than MinIdle, because a postponed entry takes that long to return.
     private (DateTimeOffset First, DateTimeOffset Last) _newerVersions;
 
     /// <summary>Handles one delivery of an entry. All handler calls go through this method.</summary>
@@ -380,7 +380,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         DateTimeOffset since;
         lock (_lock)
         {
-            if (now - _newerVersions.Last > group.Options.NewerVersionsWait)
+            if (now - _newerVersions.Last > group.Options.NewerVersionsWait + (2 * group.Options.MinIdle))
             {
                 _newerVersions.First = now;
                 group.Logger.LogWarning(
