@@ -54,6 +54,10 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public void Keys_that_differ_by_their_braces_have_separate_queues()
+        => Assert.NotEqual(new LeaseKeys("twin").Queue, new LeaseKeys("{twin}").Queue);
+
+    [Fact]
     public async Task Names_of_companions_are_refused_for_every_kind_of_lease()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -74,14 +78,14 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Theory]
-    [InlineData(100)]
-    [InlineData(3_600_000)]
-    public async Task The_limits_of_the_TTL_are_accepted(int milliseconds)
+    [InlineData(100, 10)]
+    [InlineData(3_600_000, 60_000)]
+    public async Task The_limits_of_the_times_are_accepted(int ttl, int handoff)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        await using var lease = await client.Leases.AcquireAsync($"limit:{milliseconds}",
-            new LeaseOptions { Ttl = TimeSpan.FromMilliseconds(milliseconds) });
-        Assert.Equal($"limit:{milliseconds}", lease.Resource);
+        await using var lease = await client.Leases.AcquireAsync($"limit:{ttl}",
+            new LeaseOptions { Ttl = TimeSpan.FromMilliseconds(ttl), HandoffTimeout = TimeSpan.FromMilliseconds(handoff) });
+        Assert.Equal($"limit:{ttl}", lease.Resource);
     }
 
     [Theory]

@@ -48,6 +48,18 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
+    public async Task Finder_lists_a_held_lease_but_not_a_released_one()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var held = await client.Leases.AcquireAsync("{found}:held", s_long);
+        await (await client.Leases.AcquireAsync("{found}:released", s_long)).DisposeAsync();
+
+        var page = await new LeaseFinder(client.Deployment).FindAsync(null, CancellationToken.None);
+
+        Assert.Equal(["{found}:held"], page.Items.Select(lease => lease.Status.Resource).Where(name => name.StartsWith("{found}")));
+    }
+
+    [Fact]
     public async Task A_claim_that_nobody_confirms_is_held_and_does_not_wait()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

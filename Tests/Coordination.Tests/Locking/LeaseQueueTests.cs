@@ -26,6 +26,16 @@ public sealed class LeaseQueueTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
+    public void Waiter_that_is_woken_before_it_sleeps_does_not_sleep()
+    {
+        var waiter = new LeaseWaiter("woken", [], "owner", s_long);
+
+        waiter.Wake();
+
+        Assert.True(waiter.WaitAsync(s_bound, TimeProvider.System, CancellationToken.None).IsCompletedSuccessfully);
+    }
+
+    [Fact]
     public async Task Waiters_of_two_processes_get_the_lease_in_the_order_in_which_they_came()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);

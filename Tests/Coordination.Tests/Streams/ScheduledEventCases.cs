@@ -93,4 +93,18 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         Assert.Equal(Enumerable.Range(0, 10), group.Received.Numbers());
         Assert.All(group.Received, m => Assert.Equal(topic.KeyOf($"{m.Value.Number}"), m.Context.Stream));
     }
+
+    [Fact]
+    public async Task Event_with_a_delay_occurs_when_it_is_due()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{occurs}");
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        var earliest = DateTimeOffset.UtcNow.AddMilliseconds(300);
+
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(300));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event arrives");
+        Assert.InRange(group.Received.Single().Context.OccurredAt, earliest, DateTimeOffset.MaxValue);
+    }
 }

@@ -33,6 +33,7 @@ public abstract class TransactionCases(IRedisFixture redis)
         Assert.Equal("5", Assert.Single(await host.Database.StreamRangeAsync(Stream)).Fields()["amount"]);
         Assert.Equal(1, await host.Database.SortedSetLengthAsync($"{Stream}:schedule"));
         Assert.Equal([new("a", new Account(5))], (await host.Store.ListAsync<Account>("all")).Items);
+        Assert.Null((await host.Store.ListAsync<Account>("all", count: 1)).Next);
         Assert.InRange((await host.Database.KeyTimeToLiveAsync($"{_name}:{{default}}:brief"))!.Value.TotalMinutes, 50, 60);
 
         await host.Store.WriteAsync(tx =>
@@ -342,6 +343,7 @@ public abstract class TransactionCases(IRedisFixture redis)
         Assert.Throws<InvalidOperationException>(() => kept.Set("a", new Account()));
         await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.TransactAsync(_ => host.Events.PublishAsync(new Audited("x"))));
         await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.GetAsync<List<int>>("a"));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>("Timeout", () => host.Store.WriteAsync(_ => { }, new() { Timeout = default }));
         await Assert.ThrowsAsync<ArgumentException>("id", () => host.Store.TransactAsync(tx => tx.BalanceAsync(new string('x', 513))));
         await Assert.ThrowsAsync<InvalidDataException>(() => host.Store.TransactAsync(tx => tx.CreditAsync("foreign")));
         await Assert.ThrowsAsync<InvalidOperationException>(

@@ -162,7 +162,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
                 return;
             }
             // Without this option, the caller's code would run on the thread that wakes this call.
-            _signal ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _signal = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             signal = _signal.Task;
         }
         await signal.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -34,7 +34,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
     public static bool IsInsideFunction => s_running.Value is { IsClosed: false };
 
     /// <summary>Gets the names of the caller's locks, in order.</summary>
-    public string[] Locks { get; } = options.Locks.Count == 0 ? [] : [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
+    public string[] Locks { get; } = [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
 
     public Durability? Durability { get; } = options.Durability;
 
