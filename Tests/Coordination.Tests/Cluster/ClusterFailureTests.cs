@@ -143,7 +143,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         await winner.ExecuteAsync(default, "CONFIG", "SET", "cluster-node-timeout", "600000");
         var clock = new FakeTimeProvider();
 
-        // Only the fake clock advances. The connection of the replica stays young, as it would if the replica kept reconnecting.
+        // Only the fake clock advances. The replica's connection always looks new, as if the replica kept reconnecting.
         var switching = Switchover(clock).RunAsync(tag);
         await Eventually.TrueAsync(() => { clock.Advance(TimeSpan.FromHours(1)); return switching.IsCompleted; }, "the switchover ends");
 

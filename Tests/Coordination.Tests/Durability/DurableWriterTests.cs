@@ -24,7 +24,7 @@ public sealed partial class DurableWriterTests(DurableWriterTests.Pair redis) : 
     {
         Replica.Thaw();
         await redis.Redis.WaitUntilCompleteAsync();
-        // Load the script now. The writer sends an unknown script only after WAIT, which blocks while the replica is suspended.
+        // Load the script now. The writer sends the text of an uncached script only after WAIT, and a suspended replica blocks WAIT.
         await redis.Redis[redis.Redis.Topology.Primary].ExecuteAsync(default, "SCRIPT", "LOAD", s_count.Text);
     }
 

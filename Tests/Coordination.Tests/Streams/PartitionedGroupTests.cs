@@ -242,7 +242,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         (options.BatchSize, options.MaxConcurrency) = (1, 1);
         await using var group = new RunningGroup<Numbered>(client, topic, options, (_, token) => gate.Task.WaitAsync(token));
 
-        // The owner claims 100 entries at a time. The rest becomes idle while it waits for the handler.
+        // The owner claims 100 entries at a time. While it waits for the handler, the idle time of the other entries grows.
         await Eventually.TrueAsync(async () => (await client.Database.StreamPendingMessagesAsync(topic.KeyOf("0"), "g", 200, "dead"))
             .All(entry => entry.IdleTimeInMilliseconds > 1.5 * options.MinIdle.TotalMilliseconds), "the rest has been idle for long");
         gate.SetResult();
@@ -275,7 +275,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         await client.PublishAsync(topic, new Numbered(5));
         await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer reads the partition");
 
-        // The consumer sent this read through a connection that it has closed since, so it never receives the reply.
+        // The consumer sent this read and then closed the connection, so it never receives the reply.
         var late = client.Database.CreateTransaction();
         _ = late.StreamAddAsync(topic.KeyOf("5"), topic.Encode(new Numbered(15), "late"));
         _ = late.StreamReadGroupAsync(topic.KeyOf("5"), "g", "owner", ">");

@@ -101,8 +101,8 @@ internal sealed class GroupReader(
     /// <summary>Reads a partition with a script, which Redis rejects if another instance has taken over the partition.</summary>
     /// <remarks>
     /// One blocking read cannot span slots, so each partition would need a connection. Instead, publishers wake the reader with a message.
-    /// The method returns when the pending entries must be claimed again: the connection was replaced and may lead to another primary, or
-    /// Redis has assigned entries that never arrived.
+    /// The method exits if the pending entries must be claimed again. This happens if the connection was replaced, because it may now point
+    /// to another primary, or if Redis has assigned entries that never arrived.
     /// </remarks>
     private async Task ReadPartitionAsync(CancellationToken stopping)
     {
