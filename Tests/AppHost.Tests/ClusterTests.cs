@@ -23,10 +23,6 @@ public sealed class ClusterTests
     [Trait("Category", "Long")]
     public Task Processes_form_a_cluster_whose_shards_fail_over_switch_over_and_give_slots_away() => AssertOperableAsync("executable");
 
-    [ContainerFact]
-    [Trait("Category", "Long")]
-    public Task Containers_form_a_cluster_whose_shards_fail_over_switch_over_and_give_slots_away() => AssertOperableAsync("container");
-
     [Fact]
     [Trait("Category", "Long")]
     public async Task A_shard_is_added_and_another_removed_while_keys_are_written()
@@ -108,7 +104,7 @@ public sealed class ClusterTests
         Assert.Equal(9, cluster.Nodes.Count);
     }
 
-    private static async Task AssertOperableAsync(string mode)
+    internal static async Task AssertOperableAsync(string mode)
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create(mode);

@@ -14,6 +14,7 @@ using Xunit;
 namespace AspireRedis.AppHost.Tests;
 
 /// <summary>Tests deployments in containers, with clients outside the containers.</summary>
+[Collection(nameof(ContainerCollection))]
 [Trait("Category", "Long")]
 public sealed class ContainerTests
 {

@@ -15,10 +15,7 @@ public sealed class RegionsTests
     [Fact]
     public Task A_standby_follows_refuses_orders_and_takes_them_once_it_is_promoted_by_a_command() => AssertTakesOverAsync("executable");
 
-    [ContainerFact]
-    public Task A_standby_in_containers_takes_over_and_hands_back() => AssertTakesOverAsync("container");
-
-    private static async Task AssertTakesOverAsync(string mode)
+    internal static async Task AssertTakesOverAsync(string mode)
     {
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(12));
         using var directory = new TemporaryDirectory();

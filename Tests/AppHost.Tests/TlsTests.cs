@@ -14,10 +14,6 @@ public sealed class TlsTests
     [Trait("Category", "Long")]
     public Task Processes_get_certificates_that_are_gone_with_the_application() => AssertSecureAsync("executable");
 
-    [ContainerFact]
-    [Trait("Category", "Long")]
-    public Task Containers_get_certificates_that_are_gone_with_the_application() => AssertSecureAsync("container");
-
     [Fact]
     public void Files_of_ones_own_must_be_there()
     {
@@ -26,7 +22,7 @@ public sealed class TlsTests
         Assert.False(redis.Resource.TlsEnabled);
     }
 
-    private static async Task AssertSecureAsync(string mode)
+    internal static async Task AssertSecureAsync(string mode)
     {
         using var bound = new CancellationTokenSource(TimeSpan.FromMinutes(3));
         var builder = OwnModel.Create(mode);
