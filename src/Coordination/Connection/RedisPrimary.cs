@@ -409,7 +409,8 @@ internal sealed class RedisPrimary(
         var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
         Route?.Observer.OnCommandFailed(start);
         ReportFailure(failed);
-        if ((unknown && !repeatable) || Clock.GetElapsedTime(start) >= RetryTimeout)
+        // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then take 5 s more.
+        if ((unknown && !repeatable) || Clock.GetElapsedTime(start) + s_retryInterval >= RetryTimeout)
         {
             throw unknown ? new RedisOutcomeUnknownException(failed)
                 : new RedisUnavailableException(Source?.Refusal is not null ? NoPrimary() : _diagnosis ?? failed);
