@@ -12,10 +12,10 @@ internal sealed class GroupReader(
     // The reply timeout for reads that do not block.
     private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(3);
 
-    // If no message announces an entry of a partition, the reader finds the entry after this time.
-    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
-
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
+
+    // If no message announces an entry of a partition, the reader finds the entry after this time. It must also wake in time to reclaim.
+    private readonly TimeSpan _pollInterval = TimeSpan.FromSeconds(Math.Min(1, group.Options.MinIdle.TotalSeconds / 3));
 
     private StartPosition _startAt = group.StartAt;
     private TimeSpan _pause;
@@ -132,13 +132,14 @@ internal sealed class GroupReader(
                 await GroupConnections.DiscardAsync(commands, e).ConfigureAwait(false);
                 throw;
             }
+            // Wait after a rejected read too, so that repeated rejections cannot cause a busy loop.
+            if (reply.IsNull || !await DispatchAsync(StreamEntryReply.ParseAll(reply), count, commands, stopping).ConfigureAwait(false))
+            {
+                await appended.WaitAsync(_pollInterval, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
             if (reply.IsNull)
             {
                 return;
-            }
-            if (!await DispatchAsync(StreamEntryReply.ParseAll(reply), count, commands, stopping).ConfigureAwait(false))
-            {
-                await appended.WaitAsync(s_pollInterval, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
