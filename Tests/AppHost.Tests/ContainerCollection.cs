@@ -3,8 +3,8 @@ using Xunit;
 namespace AspireRedis.AppHost.Tests;
 
 /// <summary>
-/// Runs the tests that start containers on their own. A container adds a network interface, and Chromium aborts all requests when that
-/// happens. A browser test would then fail with ERR_NETWORK_CHANGED.
+/// Keeps other tests from running at the same time as tests that start containers. A container adds a network interface, which makes
+/// Chromium abort its requests. A browser test would then fail with ERR_NETWORK_CHANGED.
 /// </summary>
 [CollectionDefinition(nameof(ContainerCollection), DisableParallelization = true)]
 public sealed class ContainerCollection;

@@ -39,8 +39,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     // After this many deliveries without a result, an entry is suspected of crashing the process.
     private readonly int _maxOpen = Math.Min(group.Options.MaxDeliveries, 10);
 
-    // The times when this instance first and last received an entry with a newer schema version. A long gap between such entries
-    // resets First. That gap must be longer than MinIdle, because a postponed entry is redelivered only after MinIdle.
+    // The times when this instance first and last received an entry with a newer schema version. If no such entry arrives for a
+    // long time, the wait for an upgrade starts again. That time must exceed MinIdle, because a postponed entry is redelivered only then.
     private (DateTimeOffset First, DateTimeOffset Last) _newerVersions;
 
     /// <summary>Handles one delivery of an entry. All handler calls go through this method.</summary>

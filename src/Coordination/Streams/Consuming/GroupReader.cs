@@ -14,7 +14,8 @@ internal sealed class GroupReader(
 
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
 
-    // If no message announces an entry of a partition, the reader finds the entry after this time. It must also wake in time to reclaim.
+    // If no message announces an entry of a partition, the reader finds the entry after this time. The reader also claims idle
+    // entries only when it is awake, so this time is at most a third of MinIdle.
     private readonly TimeSpan _pollInterval = TimeSpan.FromSeconds(Math.Min(1, group.Options.MinIdle.TotalSeconds / 3));
 
     private StartPosition _startAt = group.StartAt;
@@ -101,8 +102,8 @@ internal sealed class GroupReader(
     /// <summary>Reads a partition with a script, which Redis rejects if another instance has taken over the partition.</summary>
     /// <remarks>
     /// One blocking read cannot span slots, so each partition would need a connection. Instead, publishers wake the reader with a message.
-    /// The method exits if the pending entries must be claimed again. This happens if the connection was replaced, because it may now point
-    /// to another primary, or if Redis has assigned entries that never arrived.
+    /// The method exits if the pending entries must be claimed again. There are two reasons: the connection was replaced and may now point
+    /// to another primary, or Redis has assigned entries that this reader never received.
     /// </remarks>
     private async Task ReadPartitionAsync(CancellationToken stopping)
     {
