@@ -141,8 +141,11 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         }
         var firstLarge = (await client.Database.StreamRangeAsync("{mixed}", count: 325))[^1].Id;
 
-        await using var group = new RunningGroup<Said>(client, topic, new() { Group = "g", MaxConcurrency = 1 }, async (_, _) => most = Math.Max(
-            most, (await client.Database.StreamPendingMessagesAsync("{mixed}", "g", 100, RedisValue.Null, firstLarge)).Length));
+        await using var group = new RunningGroup<Said>(client, topic, new() { Group = "g", MaxConcurrency = 1 }, async (message, _) =>
+        {
+            var first = message.Value.Text == "small" ? firstLarge : (RedisValue)message.Context.EntryId;
+            most = Math.Max(most, await client.Database.PendingFromAsync("{mixed}", "g", first));
+        });
 
         await Eventually.TrueAsync(() => group.Received.Count == 384, "all events are handled");
         Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);

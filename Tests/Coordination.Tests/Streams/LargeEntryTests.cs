@@ -29,9 +29,9 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
         var (handled, most) = (0, 0L);
         var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = 1 };
 
-        await using var group = new RunningGroup<Said>(client, topic, options, async (_, _) =>
+        await using var group = new RunningGroup<Said>(client, topic, options, async (message, _) =>
         {
-            most = Math.Max(most, await client.Database.PendingAsync(stream, "g"));
+            most = Math.Max(most, await client.Database.PendingFromAsync(stream, "g", message.Context.EntryId));
             Interlocked.Increment(ref handled);
         });
         await Eventually.TrueAsync(() => Volatile.Read(ref handled) == Entries, "all events are handled");

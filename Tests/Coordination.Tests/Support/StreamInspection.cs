@@ -43,6 +43,10 @@ internal static class StreamInspection
     public static async Task<long> PendingAsync(this IDatabase database, string key, string group)
         => (await database.StreamPendingAsync(key, group)).PendingMessageCount;
 
+    /// <summary>Counts the pending entries from an id on. Earlier entries may be handled, but not yet acknowledged.</summary>
+    public static async Task<long> PendingFromAsync(this IDatabase database, string key, string group, RedisValue id)
+        => (await database.StreamPendingMessagesAsync(key, group, 1000, RedisValue.Null, id)).Length;
+
     public static async Task<long> PendingOfAsync(this IDatabase database, string key, string group, string consumer)
         => (await database.StreamPendingAsync(key, group)).Consumers?.Where(c => c.Name == consumer).Sum(c => c.PendingMessageCount) ?? 0;
 

@@ -77,7 +77,7 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                     : group.EvaluateAsync(commands, group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge,
                         [group.Name, .. ids]);
                 await acknowledging.WaitAsync(giveUp).ConfigureAwait(false);
-                }
+            }
             group.Clear(Work);
             return true;
         }
