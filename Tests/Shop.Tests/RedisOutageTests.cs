@@ -54,6 +54,8 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         var sku = await _shop.NewProductAsync(stock: 10);
         var before = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
         await _shop.AssertConfirmedAndMailedOnceAsync(before.OrderId);
+        // A full Redis accepts a handler's commit. If a handler were still running, the next reservation could share its commit.
+        await _shop.WaitUntilSettledAsync();
 
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
         try
