@@ -54,7 +54,7 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         var sku = await _shop.NewProductAsync(stock: 10);
         var before = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
         await _shop.AssertConfirmedAndMailedOnceAsync(before.OrderId);
-        // A full Redis accepts a handler's commit. If a handler were still running, the next reservation could share its commit.
+        // Let the handlers finish. Even a full Redis accepts their commits, so the next reservation could join one and succeed.
         await _shop.WaitUntilSettledAsync();
 
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");

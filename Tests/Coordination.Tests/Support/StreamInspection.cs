@@ -43,7 +43,7 @@ internal static class StreamInspection
     public static async Task<long> PendingAsync(this IDatabase database, string key, string group)
         => (await database.StreamPendingAsync(key, group)).PendingMessageCount;
 
-    /// <summary>Counts the pending entries from an id on. Earlier entries may be handled, but not yet acknowledged.</summary>
+    /// <summary>Counts the pending entries whose id is <paramref name="id"/> or higher.</summary>
     public static async Task<long> PendingFromAsync(this IDatabase database, string key, string group, RedisValue id)
         => (await database.StreamPendingMessagesAsync(key, group, 1000, RedisValue.Null, id)).Length;
 
