@@ -39,8 +39,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     // After this many deliveries without a result, an entry is suspected of crashing the process.
     private readonly int _maxOpen = Math.Min(group.Options.MaxDeliveries, 10);
 
-    // The times when this instance first and last received an entry with a newer schema version. If no such entry arrives for a
-    // long time, the wait for an upgrade starts again. That time must exceed MinIdle, because a postponed entry is redelivered only then.
+    // The times when this instance first and last received an entry with a newer schema version. First is reset after a long
+    // gap between two such entries. The gap must be longer than MinIdle, because postponed entries are redelivered at that interval.
     private (DateTimeOffset First, DateTimeOffset Last) _newerVersions;
 
     /// <summary>Handles one delivery of an entry. All handler calls go through this method.</summary>

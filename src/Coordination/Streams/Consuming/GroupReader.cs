@@ -14,8 +14,8 @@ internal sealed class GroupReader(
 
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
 
-    // If no message announces an entry of a partition, the reader finds the entry after this time. The reader also claims idle
-    // entries only when it is awake, so this time is at most a third of MinIdle.
+    // The longest time that the reader of a partition waits for a wake-up message before it reads again. It cannot claim idle
+    // entries while it waits, so this time is at most a third of MinIdle.
     private readonly TimeSpan _pollInterval = TimeSpan.FromSeconds(Math.Min(1, group.Options.MinIdle.TotalSeconds / 3));
 
     private StartPosition _startAt = group.StartAt;
@@ -102,8 +102,8 @@ internal sealed class GroupReader(
     /// <summary>Reads a partition with a script, which Redis rejects if another instance has taken over the partition.</summary>
     /// <remarks>
     /// One blocking read cannot span slots, so each partition would need a connection. Instead, publishers wake the reader with a message.
-    /// The method exits if the pending entries must be claimed again. There are two reasons: the connection was replaced and may now point
-    /// to another primary, or Redis has assigned entries that this reader never received.
+    /// The method returns if the connection was replaced and may now point to another primary, or if Redis has assigned entries that this
+    /// reader never received. The caller then calls it again, which claims the pending entries.
     /// </remarks>
     private async Task ReadPartitionAsync(CancellationToken stopping)
     {
