@@ -65,22 +65,22 @@ public static class ProblemDetailsDefaults
     /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
     internal static string? ExplainUnavailability(Exception exception) => exception switch
     {
-        NotDurableException => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
+        CoordinationException { Outcome: WriteOutcome.NotDurable }
+            => "The change was made, but a failover could still undo it. Repeat the request to find out whether the change is permanent.",
+        CoordinationException { Outcome: WriteOutcome.Unknown } => "Redis did not respond. The outcome is unknown. Try again.",
+        // A repeated request acquires a new lease.
         LeaseNotAcquiredException or LeaseLostException => "Another request is changing the same resource. Try again.",
         RegionNotActiveException { ActiveRegion: { } active } e when active != e.Region
             => $"This region, {e.Region}, does not accept changes. The active region is {active}.",
         RegionNotActiveException e => $"This region, {e.Region}, does not accept changes at the moment. Try again.",
-        RedisUnavailableException => "Redis does not accept changes at the moment. Nothing was changed. Try again.",
+        // The request may have made other changes before this one.
+        CoordinationException { IsTransient: true } => "Redis did not accept a change. Try again.",
+        _ when RedisFailure.IsOutage(exception) => "Redis is unavailable or full. The outcome is unknown. Try again.",
         HttpRequestException or IOException or SocketException or ExecutionRejectedException
             or OperationCanceledException { InnerException: TimeoutException }
+            or OperationCanceledException { CancellationToken.CanBeCanceled: false }
             => "Another service did not respond. The outcome is unknown. Try again.",
         TimeoutException => "The request took too long. The outcome is unknown. Try again.",
-        // Redis has run out of memory or disk space.
-        _ when RedisFailure.Of(exception) == RedisFailureKind.NotApplied
-            || exception.Message.StartsWith("OOM ", StringComparison.Ordinal)
-            || exception.Message.StartsWith("MISCONF ", StringComparison.Ordinal)
-            => "Redis does not accept this change at the moment. Try again.",
-        _ when RedisFailure.Of(exception) == RedisFailureKind.Unknown => "Redis did not respond. The outcome is unknown. Try again.",
         _ => null,
     };
 

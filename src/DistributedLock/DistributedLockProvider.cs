@@ -61,7 +61,17 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
                     nameof(timeout), timeout, "The timeout must be between zero and int.MaxValue ms, or Timeout.InfiniteTimeSpan.");
 
         private static async ValueTask<IDistributedSynchronizationHandle?> ToHandleAsync(Task<ILease?> acquiring)
-            => await acquiring.ConfigureAwait(false) is { } lease ? new Handle(lease) : null;
+        {
+            try
+            {
+                return await acquiring.ConfigureAwait(false) is { } lease ? new Handle(lease) : null;
+            }
+            catch (LeaseNotAcquiredException e)
+            {
+                // The interfaces of DistributedLock promise this exception.
+                throw new TimeoutException(e.Message, e);
+            }
+        }
     }
 
     private sealed class LeaseReaderWriterLock(LeaseLock read, LeaseLock write) : IDistributedReaderWriterLock

@@ -161,7 +161,7 @@ internal sealed class MemoryConsumer(
         RetryLaterException later => later.Delay,
         StreamDecodeException { IsNewerVersion: true } when state.Now - StreamFields.AppendedAt(open.Entry.Id) < options.NewerVersionsWait
             => options.MinIdle,
-        _ => DeliveryRules.IsOutage(failure) ? options.RetryDelay : null,
+        _ => RedisFailure.IsOutage(failure) ? options.RetryDelay : null,
     };
 
     private bool DeadLetter(OpenEntry open, string reason)

@@ -36,7 +36,7 @@ public sealed class LeaseFailoverTests(SentinelFixture redis) : IClassFixture<Se
                         wins[i]++;
                     }
                 }
-                catch (Exception e) when (e is RedisException or TimeoutException and not LeaseNotAcquiredException)
+                catch (Exception e) when (e is (RedisException or TimeoutException) and not LeaseNotAcquiredException)
                 {
                     // A new attempt to acquire the lease fails while Redis is unavailable. Clients that are already waiting continue to
                     // wait.

@@ -25,7 +25,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
             await store.WriteAsync(tx => tx.Schedule(new Numbered(number), TimeSpan.Zero));
         }
         await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
-        await Assert.ThrowsAsync<RedisServerException>(() => client.PublishAsync(topic, new Numbered(0)));
+        await Assert.ThrowsAsync<TransactionRejectedException>(() => client.PublishAsync(topic, new Numbered(0)));
 
         // Each handler publishes a second event, whose handler fails.
         await using var group = new RunningGroup<Numbered>(client, topic,

@@ -84,7 +84,8 @@ public abstract class TransactionCases(IRedisFixture redis)
 
         gate.SetResult();
 
-        Assert.Contains(Stream, (await Assert.ThrowsAsync<RedisServerException>(() => calls[4])).Message, StringComparison.Ordinal);
+        var rejection = await Assert.ThrowsAsync<TransactionRejectedException>(() => calls[4]);
+        Assert.Contains(Stream, rejection.Message, StringComparison.Ordinal);
         calls[4] = first;
         await Task.WhenAll(calls);
         Assert.Equal(9, await host.Store.BalanceAsync("a"));
@@ -327,7 +328,7 @@ public abstract class TransactionCases(IRedisFixture redis)
         }, new TransactionOptions { Timeout = TimeSpan.FromMilliseconds(200) });
 
         var next = await host.Store.TransactAsync(tx => tx.CreditAsync("a"), s_patient);
-        await Assert.ThrowsAsync<TimeoutException>(() => hanging);
+        await Assert.ThrowsAsync<TransactionTimeoutException>(() => hanging);
         gate.SetResult();
 
         Assert.Equal((1, 2), (next, await host.Store.TransactAsync(tx => tx.CreditAsync("a"))));

@@ -84,9 +84,10 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
         await host.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
 
-        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+        var thrown = await Assert.ThrowsAsync<TransactionRejectedException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
 
-        Assert.Equal(RedisErrorKind.OutOfMemory, thrown.Kind);
+        Assert.Equal(RedisErrorKind.OutOfMemory, Assert.IsType<RedisServerException>(thrown.InnerException).Kind);
+        Assert.True(thrown.IsTransient);
         Assert.Equal(1, await host.Store.TransactAsync(tx => tx.BalanceAsync("a")));
         await host.Store.WriteAsync(tx => tx.Delete<Account>("a"));
         Assert.Null(await host.Store.GetAsync<Account>("a"));
@@ -99,7 +100,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await admin.Database.ExecuteAsync("ACL", "SETUSER", _name, "on", ">secret", "~*", "&*", "+@all", "-xadd");
         await using var host = await StartAsync($"{redis.ConnectionString},user={_name},password=secret");
 
-        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+        var thrown = await Assert.ThrowsAsync<TransactionRejectedException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
 
         Assert.Contains($"XADD on events:{_name}", thrown.Message, StringComparison.Ordinal);
         Assert.Null(await admin.Store.GetAsync<Account>("a"));

@@ -94,9 +94,9 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
     /// <summary>Returns the outcome that docs/transactions.md promises for an exception.</summary>
     private static HistoryEventKind PromiseOf(Exception exception) => exception switch
     {
-        NotDurableException => HistoryEventKind.NotDurable,
-        RedisOutcomeUnknownException or OperationCanceledException => HistoryEventKind.WriteUnknown,
-        OverdrawnException or TimeoutException or RedisUnavailableException => HistoryEventKind.NotCommitted,
+        CoordinationException { Outcome: WriteOutcome.NotDurable } => HistoryEventKind.NotDurable,
+        CoordinationException { Outcome: WriteOutcome.Unknown } or OperationCanceledException => HistoryEventKind.WriteUnknown,
+        OverdrawnException or CoordinationException { IsTransient: true } => HistoryEventKind.NotCommitted,
         _ => HistoryEventKind.Failed,
     };
 

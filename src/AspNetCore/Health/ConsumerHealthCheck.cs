@@ -39,8 +39,7 @@ internal sealed class ConsumerHealthCheck(
                         + $"oldest pending {Seconds(status.OldestPendingAge)}, dead letters in the stream {status.DeadLetters}");
                 problems.AddRange(ProblemsOf(stream, group, status));
             }
-            catch (Exception e) when (e.IsRedisError() || e is RegionNotActiveException
-                || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
+            catch (Exception e) when (e.IsRedisError() || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
             {
                 // The 'redis' health check reports the cause.
                 problems.Add($"The state of group {group} of {stream} is unavailable.");

@@ -38,8 +38,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         => user.Identity?.Name ?? user.FindFirstValue(ClaimTypes.NameIdentifier) ?? user.FindFirstValue("sub");
 
     /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
-    public static bool IsOfRedis(Exception e)
-        => e.IsRedisError() || e is PartitionException or NotDurableException or RegionNotActiveException or LeaseNotAcquiredException;
+    public static bool IsOfRedis(Exception e) => e.IsRedisError() || e is PartitionException;
 
     public Task<bool> MayActAsync(HttpContext context) => MeetsAsync(context, options.ActionPolicy);
 

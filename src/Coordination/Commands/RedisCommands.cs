@@ -55,7 +55,7 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
                     throw mayHaveRun ? new RedisOutcomeUnknownException(lost) : lost;
                 }
             }
-            catch (Exception e) when (mayHaveRun && (RedisFailure.ImpliesNotApplied(e) || e is LeaseNotAcquiredException))
+            catch (Exception e) when (mayHaveRun && RedisFailure.ImpliesNotApplied(e))
             {
                 throw new RedisOutcomeUnknownException(e);
             }

@@ -30,13 +30,13 @@ public enum Durability
 }
 
 /// <summary>The exception that is thrown when the servers do not support the requested level of durability. Nothing was written.</summary>
-public sealed class DurabilityNotSupportedException : Exception
+public sealed class DurabilityNotSupportedException : CoordinationException
 {
     /// <summary>Initializes a new instance of the <see cref="DurabilityNotSupportedException"/> class.</summary>
     /// <param name="durability">The requested level.</param>
     /// <param name="reason">The reason why the servers do not support the level.</param>
     public DurabilityNotSupportedException(Durability durability, string reason)
-        : base($"Durability level {durability} is not supported: {reason}")
+        : base(WriteOutcome.NotApplied, FailureCause.Caller, $"Durability level {durability} is not supported: {reason}")
         => Durability = durability;
 
     /// <summary>Gets the requested level.</summary>
@@ -47,7 +47,7 @@ public sealed class DurabilityNotSupportedException : Exception
 /// The exception that is thrown when the primary applied a write, but too few replicas acknowledged it in time. A failover can lose the
 /// write. Retry it if it can safely run twice, or check later whether it still exists.
 /// </summary>
-public sealed class NotDurableException : Exception
+public sealed class NotDurableException : CoordinationException
 {
     /// <summary>Initializes a new instance of the <see cref="NotDurableException"/> class.</summary>
     /// <param name="required">The number of replicas that had to acknowledge the write.</param>
@@ -55,7 +55,8 @@ public sealed class NotDurableException : Exception
     /// <param name="timeout">The time within which the replicas had to acknowledge the write.</param>
     /// <param name="result">The result of the write on the primary.</param>
     public NotDurableException(int required, long acknowledged, TimeSpan timeout, RedisResult result)
-        : base($"{acknowledged} of {required} replicas acknowledged the write within {timeout.TotalMilliseconds:0} ms.")
+        : base(WriteOutcome.NotDurable, FailureCause.Outage,
+            $"{acknowledged} of {required} replicas acknowledged the write within {timeout.TotalMilliseconds:0} ms.")
     {
         Required = required;
         Acknowledged = acknowledged;

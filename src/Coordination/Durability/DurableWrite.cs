@@ -87,8 +87,7 @@ internal sealed class DurableWrite(
     {
         exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
         // A write that a new primary has inherited was applied by the old one.
-        var isUnknown = (_mayBeApplied || Inherited is not null)
-            && (RedisFailure.ImpliesNotApplied(exception) || exception is DurabilityNotSupportedException);
+        var isUnknown = (_mayBeApplied || Inherited is not null) && RedisFailure.ImpliesNotApplied(exception);
         _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
     }
 

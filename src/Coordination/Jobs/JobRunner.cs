@@ -83,7 +83,7 @@ internal sealed class JobRunner(
                     alarm.Set(null);
                     return result;
                 }
-                catch (Exception e) when (e.IsRedisError() || IsOutage(e))
+                catch (Exception e) when (e.IsRedisError() && e is not LeaseLostException)
                 {
                     alarm.Set($"The job {id} waits for Redis: {e.Message}", e);
                     await Task.Delay(s_pause, clock, until).ConfigureAwait(false);
@@ -94,9 +94,6 @@ internal sealed class JobRunner(
 
     /// <summary>Returns true for the name of a lease that <see cref="RunAsync"/> acquires.</summary>
     public static bool IsLeaseOfRun(string name) => name.StartsWith($"job:{HashTag.Default}:", StringComparison.Ordinal);
-
-    private static bool IsOutage(Exception? e)
-        => e is NotDurableException or RedisUnavailableException or RedisOutcomeUnknownException or RegionNotActiveException;
 
     private async Task<AttemptResult> CallAsync(
         JobDefinition job, string id, RecurringJobState state, ILease lease, CancellationToken abort)
@@ -158,6 +155,6 @@ internal sealed class JobRunner(
             : ending.IsCancellationRequested
                 ? (RecurringJobOutcome.Cancelled, new OperationCanceledException("The run was cancelled on request.", thrown))
             : thrown is null ? (RecurringJobOutcome.Succeeded, null)
-            : (IsOutage(thrown) ? RecurringJobOutcome.Interrupted : RecurringJobOutcome.Failed, thrown);
+            : (RedisFailure.IsOutage(thrown) ? RecurringJobOutcome.Interrupted : RecurringJobOutcome.Failed, thrown);
     }
 }

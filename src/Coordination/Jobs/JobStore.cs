@@ -149,7 +149,7 @@ internal sealed class JobStore(
             Report(job, id, changed);
             return existed;
         }
-        catch (Exception e) when (e is NotDurableException or RedisOutcomeUnknownException)
+        catch (CoordinationException e) when (e.Outcome != WriteOutcome.NotApplied)
         {
             // The change may have been applied, and a retry would then have nothing to report.
             Report(job, id, changed);

@@ -70,7 +70,8 @@ public interface ILease : IAsyncDisposable
 /// </summary>
 /// <param name="resource">The name of the lease.</param>
 public sealed class LeaseLostException(string resource)
-    : Exception($"The lease '{resource}' is no longer held: it was released, it expired, or another client acquired it.")
+    : CoordinationException(WriteOutcome.NotApplied, FailureCause.Caller,
+        $"The lease '{resource}' is no longer held: it was released, it expired, or another client acquired it.")
 {
     /// <summary>Gets the name of the lease.</summary>
     public string Resource { get; } = resource;

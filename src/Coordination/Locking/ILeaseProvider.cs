@@ -96,7 +96,8 @@ public static class LeaseProviderExtensions
 /// <param name="waited">The time that the caller waited.</param>
 /// <param name="obstacle">A sentence that explains why the lease is not free; null if the reason is unknown.</param>
 public sealed class LeaseNotAcquiredException(string resource, TimeSpan waited, string? obstacle = null)
-    : TimeoutException($"The lease '{resource}' did not become free within {waited.TotalSeconds:0.###} s. {obstacle}".TrimEnd())
+    : CoordinationException(WriteOutcome.NotApplied, FailureCause.Timeout,
+        $"The lease '{resource}' did not become free within {waited.TotalSeconds:0.###} s. {obstacle}".TrimEnd())
 {
     /// <summary>Gets the name of the lease.</summary>
     public string Resource { get; } = resource;

@@ -218,8 +218,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     _ = ReleaseAsync(waiter);
                     return false;
                 }
-                catch (Exception e) when (
-                    isWaiting && e is RedisException or RedisCommandException or TimeoutException && Left() > TimeSpan.Zero)
+                catch (Exception e) when (isWaiting && IsWorthRetrying(e) && Left() > TimeSpan.Zero)
                 {
                     // Redis is unavailable, for example during a failover. The next attempt uses the same owner id, so it finds any lease
                     // or queue position that this attempt obtained. The channel wakes this call when the connection is restored.
@@ -563,6 +562,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         => _channels.TryGetValue(shard, out var known) ? known
             : _channels.GetOrAdd(shard, static (shard, queue) => new LeaseChannel(queue._deployment, queue.ProviderIdAt(shard),
                 queue.OnHandedOff, () => queue.Resynchronise(null), queue._telemetry.Logger), this);
+
+    /// <summary>Returns true if a waiter keeps waiting after a failed attempt.</summary>
+    private static bool IsWorthRetrying(Exception failure) => failure is CoordinationException
+        ? RedisFailure.Of(failure) != RedisFailureKind.Final
+        : failure is RedisException or RedisCommandException or TimeoutException;
 
     /// <exception cref="RedisUnavailableException">The server did not confirm the subscription.</exception>
     private async Task ListenAsync(

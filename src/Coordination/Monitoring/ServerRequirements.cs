@@ -50,7 +50,7 @@ internal sealed class ServerRequirements(RedisDeployment deployment, Durability 
                 logger.LogWarning("The server does not offer the command WAIT. Writes cannot wait for a replica, so a failover can lose them.");
             }
         }
-        catch (Exception e) when (e.IsRedisError() || e is RegionNotActiveException
+        catch (Exception e) when ((e.IsRedisError() && e is not DurabilityNotSupportedException)
             || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
         {
             // The connection already logs that Redis is unavailable.

@@ -139,7 +139,9 @@ internal abstract class RedisRateLimiter : RateLimiter
             availability.ReportSuccess();
             return decision;
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
+        // In a standby region, the caller needs the exception, because it names the active region.
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e is not RegionNotActiveException
+            && (e is OperationCanceledException || e.IsRedisError()))
         {
             availability.ReportFailure(start, e);
             return DecideWithoutRedis(permits);

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -26,19 +25,9 @@ public interface IRedisStore
     /// </param>
     /// <returns>The result of the run that was committed.</returns>
     /// <exception cref="PartitionException">The function used two partitions. Nothing was committed.</exception>
-    /// <exception cref="TimeoutException">
-    /// A lock did not become free in time (<see cref="LeaseNotAcquiredException"/>), or the function took too long. Nothing was committed.
-    /// </exception>
-    /// <exception cref="LeaseLostException">One of <see cref="TransactionOptions.Leases"/> was lost. Nothing was committed.</exception>
-    /// <exception cref="RedisUnavailableException">No primary was available in time. Nothing was committed.</exception>
-    /// <exception cref="RedisServerException">Redis refused the commit, for example because it is full. Nothing was committed.</exception>
-    /// <exception cref="RegionNotActiveException">This region is a standby. Nothing was committed.</exception>
-    /// <exception cref="DurabilityNotSupportedException">The servers do not support the durability. Nothing was committed.</exception>
-    /// <exception cref="RedisOutcomeUnknownException">
-    /// The reply was lost, and Redis stayed unavailable. Either all changes were committed or none.
-    /// </exception>
-    /// <exception cref="NotDurableException">
-    /// The primary has committed the transaction, but too few replicas acknowledged it in time. A failover can lose it.
+    /// <exception cref="CoordinationException">
+    /// Redis is unavailable or rejected the commit, the time ran out, or a lease was lost. <see cref="CoordinationException.Outcome"/> shows
+    /// whether the transaction was committed.
     /// </exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     Task<TResult> TransactAsync<TResult>(

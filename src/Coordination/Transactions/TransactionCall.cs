@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Coordination.Streams.Consuming;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
@@ -219,7 +220,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         _awaitedLock is { } name
             ? new LeaseNotAcquiredException(name, options.Timeout,
                 Locks.Length > 0 ? "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead." : null)
-            : new TimeoutException($"The transaction did not finish within {options.Timeout}, so nothing was committed."),
+            : new TransactionTimeoutException(options.Timeout),
         evenIfCommitting: false);
 
     private void End(Exception? failure, bool evenIfCommitting)
@@ -234,7 +235,16 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
             }
             (_hasEnded, run) = (true, _run);
         }
-        EndWait(failure switch { TimeoutException => "timeout", OperationCanceledException => "cancelled", _ => "failed" });
+        if (failure is RedisServerException rejection)
+        {
+            failure = new TransactionRejectedException(rejection);
+        }
+        EndWait(failure switch
+        {
+            CoordinationException { Cause: FailureCause.Timeout } => "timeout",
+            OperationCanceledException => "cancelled",
+            _ => "failed",
+        });
         run?.Transaction.Close();
         run?.Transaction.EndSpans(isSent: false, failure);
         if (failure is null)
@@ -280,7 +290,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
             {
                 await InvokeAsync(transaction).ConfigureAwait(false);
             }
-            catch (Exception e) when (!IsOutage(e))
+            catch (Exception e) when (!RedisFailure.IsOutage(e))
             {
                 // The exception may come from inconsistent reads, so it counts only if the commit confirms them.
                 run.Error = e;
@@ -288,7 +298,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
             }
             await FinishAsync(run).ConfigureAwait(false);
         }
-        catch (Exception e) when (IsOutage(e))
+        catch (Exception e) when (RedisFailure.IsOutage(e))
         {
             End(e);
         }
@@ -300,8 +310,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         transaction.Close();
         Enqueue(null);
         run.Returned.TrySetResult();
-
-        static bool IsOutage(Exception e) => e is RedisUnavailableException or RegionNotActiveException;
     }
 
     private void UseLocks(Transaction transaction)

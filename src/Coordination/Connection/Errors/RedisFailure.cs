@@ -3,10 +3,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Specifies whether a failed command may have been applied, and whether a retry can help.</summary>
-public enum RedisFailureKind
+/// <summary>Specifies whether the library may send a failed command again at once.</summary>
+internal enum RedisFailureKind
 {
-    /// <summary>A retry does not help. The server rejected the command itself, or the exception does not come from Redis.</summary>
+    /// <summary>The caller gets the exception. The server rejected the command, or the exception has another cause.</summary>
     Final = 0,
 
     /// <summary>
@@ -22,9 +22,23 @@ public enum RedisFailureKind
 /// <summary>Classifies the exceptions of failed commands.</summary>
 public static class RedisFailure
 {
-    /// <summary>Returns whether a failed command may have been applied.</summary>
-    /// <param name="exception">The exception from <see cref="RedisDeployment"/> or StackExchange.Redis.</param>
-    public static RedisFailureKind Of(Exception exception) => exception switch
+    /// <summary>
+    /// Returns whether an outage of Redis or its replicas has caused an exception, so that other calls would have failed too. This includes
+    /// a Redis that is full, and a region that is not active.
+    /// </summary>
+    /// <param name="exception">The exception. It may come from StackExchange.Redis, or have the cause as an inner exception.</param>
+    /// <returns>true for an outage; otherwise, false. An error of another network connection is not an outage of Redis.</returns>
+    public static bool IsOutage(Exception? exception) => exception switch
+    {
+        null => false,
+        CoordinationException own => own.Cause == FailureCause.Outage,
+        RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured } => true,
+        RedisException or RedisTimeoutException or RedisCommandException when Of(exception) != RedisFailureKind.Final => true,
+        _ => IsOutage(exception.InnerException),
+    };
+
+    /// <summary>Returns whether the library may send a failed command again.</summary>
+    internal static RedisFailureKind Of(Exception exception) => exception switch
     {
         RedisUnavailableException => RedisFailureKind.NotApplied,
         RedisOutcomeUnknownException => RedisFailureKind.Unknown,
@@ -59,7 +73,7 @@ public static class RedisFailure
     /// the earlier attempt may have been applied.
     /// </summary>
     internal static bool ImpliesNotApplied(Exception exception)
-        => exception is RedisUnavailableException or RedisServerException or RegionNotActiveException or ObjectDisposedException;
+        => exception is CoordinationException { Outcome: WriteOutcome.NotApplied } or RedisServerException or ObjectDisposedException;
 
     /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
     internal static async Task<T> AsReadAsync<T>(this Task<T> call)

@@ -1,16 +1,15 @@
-using StackExchange.Redis;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The exception that is thrown when no primary accepts a command in time. The command was not applied, so you can retry it.
 /// </summary>
-public sealed class RedisUnavailableException : RedisException
+public sealed class RedisUnavailableException : CoordinationException
 {
     /// <summary>Initializes a new instance of the <see cref="RedisUnavailableException"/> class.</summary>
     /// <param name="innerException">The exception from the last attempt.</param>
     public RedisUnavailableException(Exception innerException)
-        : base($"No primary accepted the command, so it was not applied: {Reason(innerException)}", innerException)
+        : base(WriteOutcome.NotApplied, FailureCause.Outage,
+            $"No primary accepted the command, so it was not applied: {Reason(innerException)}", innerException)
     {
     }
 

@@ -4,7 +4,7 @@ namespace AspireRedis.Coordination;
 /// The exception that is thrown when a region refuses a write because it is not the active region. Nothing was changed. The library does
 /// not retry the write. Send it to the active region instead.
 /// </summary>
-public sealed class RegionNotActiveException : Exception
+public sealed class RegionNotActiveException : CoordinationException
 {
     /// <summary>The error code that the server returns when it refuses such a write.</summary>
     internal const string ErrorCode = "REGION";
@@ -15,9 +15,7 @@ public sealed class RegionNotActiveException : Exception
     /// <param name="epoch">The epoch of the active region; 0 if it is not known.</param>
     /// <param name="innerException">The server's error; null if the client refused the write.</param>
     public RegionNotActiveException(string region, string? activeRegion, long epoch, Exception? innerException = null)
-        : base(activeRegion is null ? $"Region '{region}' does not accept writes, and no region is known that does."
-            : activeRegion == region ? $"Region '{region}' does not accept writes: its write permit has expired (epoch {epoch})."
-            : $"Region '{region}' does not accept writes; '{activeRegion}' does (epoch {epoch}).", innerException)
+        : base(WriteOutcome.NotApplied, FailureCause.Outage, Describe(region, activeRegion, epoch), innerException)
     {
         Region = region;
         ActiveRegion = activeRegion;
@@ -39,4 +37,15 @@ public sealed class RegionNotActiveException : Exception
     internal static bool IsCauseOf(Exception exception)
         => exception is RegionNotActiveException or RedisOutcomeUnknownException { InnerException: RegionNotActiveException }
             || exception.HasCode(ErrorCode);
+
+    private static string Describe(string region, string? activeRegion, long epoch)
+    {
+        if (activeRegion is null)
+        {
+            return $"Region '{region}' does not accept writes, and no region is known that does.";
+        }
+        return activeRegion == region
+            ? $"Region '{region}' does not accept writes: its write permit has expired (epoch {epoch})."
+            : $"Region '{region}' does not accept writes; '{activeRegion}' does (epoch {epoch}).";
+    }
 }

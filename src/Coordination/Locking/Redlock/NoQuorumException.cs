@@ -1,16 +1,13 @@
-using StackExchange.Redis;
-
 namespace AspireRedis.Coordination;
 
 /// <summary>
 /// The exception that is thrown when too many nodes have failed for a majority to be possible. If some nodes granted the lease, they
-/// release it
-/// or let it expire.
+/// release it or let it expire.
 /// </summary>
-public sealed class NoQuorumException : RedisException
+public sealed class NoQuorumException : CoordinationException
 {
     internal NoQuorumException(string resource, int nodes, IReadOnlyList<RedlockNodeError> errors)
-        : base(
+        : base(WriteOutcome.NotApplied, FailureCause.Outage,
             $"The lease '{resource}' needs the votes of {(nodes / 2) + 1} of {nodes} nodes, but {errors.Count} did not vote: "
             + string.Join("; ", errors.Select(e => $"{e.Node}: {e.Error.Message}")),
             new AggregateException(errors.Select(e => e.Error)))

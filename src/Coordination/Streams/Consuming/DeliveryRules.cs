@@ -1,5 +1,3 @@
-using StackExchange.Redis;
-
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Decides when a handler has failed, and whether it is called again, both on Redis and in memory.</summary>
@@ -45,12 +43,6 @@ internal static class DeliveryRules
             TimeoutException Overdue(Exception? cause) => new($"The handler has exceeded the HandlerTimeout of {limit}.", cause);
         }
     }
-
-    /// <summary>Returns true if Redis or its replicas have caused an exception, which would have happened with any event.</summary>
-    public static bool IsOutage(Exception? failure) => failure is not null && (IsOutage(failure.InnerException)
-        || failure is NotDurableException or RegionNotActiveException
-            or RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured }
-        || (failure is RedisException or RedisTimeoutException && RedisFailure.Of(failure) != RedisFailureKind.Final));
 
     /// <summary>Returns whether a handler is called again. <paramref name="failures"/> includes this failure.</summary>
     public static bool MayRetry(this ConsumerGroupOptions options, Exception failure, long failures)

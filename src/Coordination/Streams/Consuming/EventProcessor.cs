@@ -247,7 +247,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             entry.RequestedDelay = later.Delay;
             return EntryOutcome.Deferred;
         }
-        return DeliveryRules.IsOutage(failure) ? Interrupt(failure) : null;
+        return RedisFailure.IsOutage(failure) ? Interrupt(failure) : null;
     }
 
     private EntryOutcome Interrupt(Exception failure)
