@@ -6,7 +6,6 @@ using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
-using Microsoft.Extensions.Time.Testing;
 using Tickets;
 
 namespace AspireRedis.Testing.Tests;
@@ -25,7 +24,7 @@ public sealed class TicketTests : IAsyncLifetime
         _app = new WebApplicationFactory<Program>().WithWebHostBuilder(host => host.ConfigureTestServices(services => services
             .UseInMemoryRedis()
             .AddLogging(logging => logging.ClearProviders())
-            .AddSingleton<TimeProvider>(new FakeTimeProvider())
+            .AddSingleton<TimeProvider>(new TestClock())
             .AddSingleton<PaymentGateway>(_gateway)));
         _http = _app.CreateClient();
         _redis = _app.Services.GetRequiredService<InMemoryRedis>();

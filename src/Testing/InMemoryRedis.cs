@@ -8,7 +8,7 @@ namespace AspireRedis.Testing;
 public sealed class InMemoryRedis
 {
     /// <summary>Initializes an empty deployment.</summary>
-    /// <param name="clock">The clock for timers, retries, jobs and expiry, usually a <see cref="FakeTimeProvider"/>.</param>
+    /// <param name="clock">The clock for timers, retries, jobs and expiry, usually a <see cref="TestClock"/>.</param>
     public InMemoryRedis(TimeProvider clock)
     {
         ArgumentNullException.ThrowIfNull(clock);
@@ -28,6 +28,12 @@ public sealed class InMemoryRedis
     public bool DeliverEventsTwice { get => State.DeliverEventsTwice; set => State.DeliverEventsTwice = value; }
 
     /// <summary>
+    /// Gets or sets the time after which <see cref="DeliverEventsTwice"/> repeats an event. Later events are handled in the meantime. The
+    /// default is zero, which repeats the event at once.
+    /// </summary>
+    public TimeSpan DuplicateDelay { get => State.DuplicateDelay; set => State.DuplicateDelay = value; }
+
+    /// <summary>
     /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a conflict. The default
     /// is false.
     /// </summary>
@@ -36,7 +42,10 @@ public sealed class InMemoryRedis
     internal MemoryState State { get; }
 
     /// <summary>Waits until all due events, channel messages and jobs have been handled, including those that they cause.</summary>
-    /// <remarks>Does not wait for timers and retries that are due later, paused groups, leader services, or HTTP requests.</remarks>
+    /// <remarks>
+    /// Does not wait for timers and retries that are due later, handlers that sleep on a <see cref="TestClock"/>, paused groups, leader
+    /// services, or HTTP requests.
+    /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="TimeoutException">Work was still running after <see cref="IdleTimeout"/>. The message names it.</exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
@@ -62,7 +71,7 @@ public sealed class InMemoryRedis
             if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested && busy.Count > 0)
             {
                 throw new TimeoutException($"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. If it "
-                    + "waits for a fake clock, advance that clock first.");
+                    + "is a handler that calls Task.Delay with a fake clock, use a TestClock. Otherwise, advance that clock first.");
             }
             await (startJob is null ? changed.WaitAsync(timeout.Token) : Task.CompletedTask)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -80,7 +89,7 @@ public sealed class InMemoryRedis
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(period, TimeSpan.Zero);
         var clock = Clock as FakeTimeProvider ?? throw new InvalidOperationException(
-            $"A {Clock.GetType().Name} cannot be advanced. Register a FakeTimeProvider as the application's TimeProvider.");
+            $"A {Clock.GetType().Name} cannot be advanced. Register a TestClock as the application's TimeProvider.");
         var end = clock.GetUtcNow() + period;
         await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         while (clock.GetUtcNow() is var now && now < end)

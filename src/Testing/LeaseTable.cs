@@ -41,6 +41,13 @@ internal sealed class LeaseTable(MemoryState state)
         }
     }
 
+    /// <summary>Ends the waits and the renewals of a host that has stopped.</summary>
+    public void Abandon(object provider)
+    {
+        Expire(lease => lease.Provider == provider && lease.IsWaiting);
+        _active.FindAll(lease => lease.Provider == provider).ForEach(lease => lease.StopRenewing());
+    }
+
     /// <summary>Expires leases, grants the free ones, and ends the waits that have timed out.</summary>
     public void Update()
     {
@@ -65,8 +72,10 @@ internal sealed class LeaseTable(MemoryState state)
 
     private void Grant(MemoryLease waiter, List<MemoryLease> holders)
     {
+        // As in Redis, a token is a time in microseconds, which does not fit into 32 bits.
+        var microseconds = (state.Now - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
         var token = waiter.Kind.IsShared && holders is [var reader, ..] ? reader.FencingToken
-            : _lastTokens[waiter.Key] = LastTokenOf(waiter.Key) + 1;
+            : _lastTokens[waiter.Key] = Math.Max(LastTokenOf(waiter.Key) + 1, microseconds);
         waiter.Grant(token, Enumerable.Range(1, waiter.Kind.Permits).Except(holders.Select(holder => holder.Permit)).FirstOrDefault());
         holders.Add(waiter);
         _undisposed.Add(waiter);

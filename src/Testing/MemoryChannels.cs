@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Passes messages to the subscribers in all hosts. No message is lost, so there are no gaps.</summary>
+/// <summary>Passes messages to the subscribers in all hosts. Only a full buffer loses messages.</summary>
 internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILogger<RedisChannels> logger) : IChannels
 {
     public Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
@@ -24,7 +24,8 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
         ArgumentNullException.ThrowIfNull(handler);
         return state.CallAsync<IAsyncDisposable>(() =>
         {
-            state.Subscriptions.Add(new(state, types.Of(typeof(T)), (message, token) => handler.HandleAsync((T)message, token), logger));
+            state.Subscriptions.Add(new(
+                state, types.Of(typeof(T)), (message, token) => handler.HandleAsync((T)message, token), handler.HandleGapAsync, logger));
             return state.Subscriptions[^1];
         }, cancellationToken);
     }
@@ -33,23 +34,31 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
 /// <summary>Calls one handler with one message at a time.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Usage", "CA2213", Justification = "A stuck handler may outlive the subscription.")]
 internal sealed class MemorySubscription(
-    MemoryState state, ChannelType type, Func<object, CancellationToken, Task> handleAsync, ILogger logger) : IAsyncDisposable
+    MemoryState state, ChannelType type, Func<object, CancellationToken, Task> handleAsync,
+    Func<ChannelGap, CancellationToken, Task> handleGapAsync, ILogger logger) : IAsyncDisposable
 {
     private readonly CancellationTokenSource _ended = new();
-    private Task _last = Task.CompletedTask;
-    private int _unhandled;
+    private readonly ChannelBuffer _buffer = new(type.Capacity);
+    private Task _handling = Task.CompletedTask;
+    private RunningWork? _work;
 
     public ChannelType Type => type;
 
-    public bool IsBusy => _unhandled > 0;
+    public bool IsBusy => _work is { IsAsleep: false };
+
+    public IEnumerable<DateTimeOffset> Deadlines => _work?.Deadlines ?? [];
 
     public void Offer(ChannelType channel, byte[] payload)
     {
-        if (channel.Channel == type.Channel)
+        if (channel.Channel != type.Channel)
         {
-            var previous = _last;
-            _unhandled++;
-            _last = Background.Run(() => HandleAsync(previous, payload));
+            return;
+        }
+        _buffer.Add(payload);
+        if (_work is null)
+        {
+            _work = new RunningWork(state);
+            _handling = Background.Run(HandleAllAsync);
         }
     }
 
@@ -57,21 +66,37 @@ internal sealed class MemorySubscription(
     {
         state.Change(() => state.Subscriptions.Remove(this));
         await _ended.CancelAsync().ConfigureAwait(false);
-        await _last.WaitAsync(TimeSpan.FromSeconds(5)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _handling.WaitAsync(TimeSpan.FromSeconds(5)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private async Task HandleAsync(Task previous, byte[] payload)
+    private async Task HandleAllAsync()
     {
-        try
+        RunningWork.Current = _work;
+        while (state.Change(Continue))
         {
-            await previous.ConfigureAwait(false);
-            _ended.Token.ThrowIfCancellationRequested();
-            await handleAsync(ChannelEnvelope.Read(type, payload).Message, _ended.Token).ConfigureAwait(false);
+            try
+            {
+                var (payload, gap) = await _buffer.TakeAsync(_ended.Token).ConfigureAwait(false);
+                var handling = gap is null
+                    ? handleAsync(ChannelEnvelope.Read(type, payload).Message, _ended.Token)
+                    : handleGapAsync(gap, _ended.Token);
+                await handling.ConfigureAwait(false);
+            }
+            catch (Exception e)
+            {
+                var level = _ended.IsCancellationRequested ? LogLevel.Debug : LogLevel.Error;
+                logger.Log(level, e, "A handler of {Channel} failed.", type.Name);
+            }
         }
-        catch (Exception e)
+    }
+
+    /// <summary>Returns true if another message or gap is waiting; otherwise, ends the work.</summary>
+    private bool Continue()
+    {
+        if (_buffer.IsEmpty || _ended.IsCancellationRequested)
         {
-            logger.Log(_ended.IsCancellationRequested ? LogLevel.Debug : LogLevel.Error, e, "A handler of {Channel} failed.", type.Name);
+            _work = null;
         }
-        state.Change(() => _unhandled--);
+        return _work is not null;
     }
 }

@@ -11,7 +11,7 @@ internal sealed class MemoryConsumer(
     MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, ILogger logger) : IConsumer
 {
     private readonly CancellationTokenSource _drained = new();
-    private readonly HashSet<Task> _running = [];
+    private readonly Dictionary<RunningWork, Task> _running = [];
     private bool _hasStarted;
 
     public ConsumerGroupRegistration Registration => new(stream.Name, options.Group);
@@ -22,7 +22,12 @@ internal sealed class MemoryConsumer(
 
     public bool IsReading { get; private set; }
 
-    public int Running => _running.Count;
+    public IReadOnlyCollection<RunningWork> Running => _running.Keys;
+
+    /// <summary>Gets a value indicating whether only one instance at a time reads each partition.</summary>
+    public bool IsPartitioned => stream.Parts.Count > 1;
+
+    public int MaxPending => options.MaxPending;
 
     private StoredStream Stored => state.StreamOf(stream.Name);
 
@@ -44,22 +49,22 @@ internal sealed class MemoryConsumer(
         var running = state.Change(() =>
         {
             IsReading = false;
-            return Task.WhenAll(_running);
+            return Task.WhenAll(_running.Where(call => !call.Key.IsAsleep).Select(call => call.Value));
         });
         // This wait uses the real clock, because no test advances its fake clock while it disposes a host.
         await running.WaitAsync(options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _drained.CancelAsync().ConfigureAwait(false);
-        state.Change(() => Stored.Groups.GetValueOrDefault(options.Group)?.Consumers.Remove(this));
+        state.Change(Leave);
     }
 
-    public bool HasRoom(int runningInGroup) => Running < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
+    public bool HasRoom(int runningInGroup) => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
 
     public EventRoute? RouteOf(StoredEntry entry) => Array.Find(routes, route => route.EventName == entry.EventName);
 
     public string? OrderingKeyOf(OpenEntry open)
     {
-        var route = RouteOf(open.Entry)!;
-        open.OrderingKey ??= new(() => route.OrderingKeyOf?.Invoke(route.Decode(open.Entry.Fields)));
+        var route = RouteOf(open.Entry);
+        open.OrderingKey ??= new(() => route?.OrderingKeyOf?.Invoke(route.Decode(open.Entry.Fields)));
         try
         {
             return open.OrderingKey.Value;
@@ -73,29 +78,53 @@ internal sealed class MemoryConsumer(
 
     public void Start(StoredGroup group, OpenEntry open)
     {
-        (open.IsPending, open.IsRunning) = (true, true);
-        Task? delivery = null;
-        _running.Add(delivery = Background.Run(async () =>
+        open.HasStarted = true;
+        open.IsRunning = true;
+        var work = new RunningWork(state, options.HandlerTimeout);
+        var isSkipped = stream.IsShared && !group.Handles(open.Entry);
+        _running[work] = Background.Run(async () =>
         {
-            var failure = await TryCallAsync(open).ConfigureAwait(false);
+            RunningWork.Current = work;
+            var failure = isSkipped ? null : await TryCallAsync(open).ConfigureAwait(false);
             state.Change(() =>
             {
-                _running.Remove(delivery!);
+                _running.Remove(work);
                 open.IsRunning = false;
-                if (IsFinished(open, failure))
+                if (isSkipped || IsFinished(open, failure))
                 {
                     group.Open.Remove(open);
                 }
             });
-        }));
+        });
+    }
+
+    /// <summary>Leaves the unfinished entries to the other instances, which do not know when their retries are due.</summary>
+    private void Leave()
+    {
+        if (!Stored.Groups.TryGetValue(options.Group, out var group))
+        {
+            return;
+        }
+        group.Consumers.Remove(this);
+        foreach (var route in routes)
+        {
+            group.FormerTypes[route.EventName] = state.Now + HandledTypes.Lifetime - HandledTypes.Interval;
+        }
+        foreach (var open in group.Open.Where(open => open.Reader == this))
+        {
+            var mustBecomeIdle = !IsPartitioned && open.RetryAt > state.Now;
+            open.Release(mustBecomeIdle ? state.Now + options.MinIdle : state.Now);
+        }
     }
 
     /// <summary>Calls the handler or, if the group has given up, the give-up handler. Returns its exception; null after success.</summary>
     private async Task<Exception?> TryCallAsync(OpenEntry open)
     {
-        var (entry, route) = (open.Entry, RouteOf(open.Entry)!);
+        var entry = open.Entry;
         try
         {
+            var route = RouteOf(entry)
+                ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
             // This throws if the ordering key could not be determined.
             _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
             var context = new EventContext(StreamFields.Find(entry.Fields, StreamFields.RawEventId)!)
@@ -130,45 +159,58 @@ internal sealed class MemoryConsumer(
         {
             var isRepeated = state.DeliverEventsTwice && !open.WasHandled;
             open.WasHandled = true;
+            if (isRepeated && state.DuplicateDelay > TimeSpan.Zero && open.GivenUp is null)
+            {
+                open.Release(state.Now + state.DuplicateDelay);
+            }
             return !isRepeated && (open.GivenUp is null || DeadLetter(open, open.GivenUp.Value.Reason));
         }
-        if (BlamelessDelayOf(open, failure) is { } delay)
+        var age = state.Now - StreamFields.AppendedAt(open.Entry.Id);
+        if (failure is StreamDecodeException { IsNewerVersion: true } && age < options.NewerVersionsWait)
         {
-            open.RetryAt = state.Now + delay;
+            open.Release(state.Now + options.MinIdle);
             return false;
         }
-        logger.LogWarning(failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
-            options.Group, open.Entry.Id, stream.Name, open.Deliveries);
-        if (options.MayRetry(failure, open.Failures + 1))
+        var decision = options.Decide(failure, open.Failures, open.Interruptions, _drained.IsCancellationRequested);
+        if (decision.BlamesEvent)
         {
-            // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
-            open.RetryAt = state.Now + options.RetryDelayAfter(open.Failures++);
-            return false;
+            logger.LogWarning(failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
+                options.Group, open.Entry.Id, stream.Name, open.Deliveries);
         }
+        if (decision.Outcome == EntryOutcome.DeadLettered)
+        {
+            return GiveUp(open, failure);
+        }
+        open.Failures += decision.Outcome == EntryOutcome.Failed ? 1 : 0;
+        open.Interruptions += decision.Outcome == EntryOutcome.Interrupted ? 1 : 0;
+        // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
+        open.RetryAt = state.Now + decision.Delay;
+        if (open.OrderingKey is { IsValueCreated: false })
+        {
+            // The key could not be determined. The retry tries again.
+            open.OrderingKey = null;
+        }
+        return false;
+    }
+
+    /// <summary>Lets the give-up handler run next. If that handler has failed, moves the entry to the dead letters.</summary>
+    private bool GiveUp(OpenEntry open, Exception failure)
+    {
         if (open.GivenUp is { Reason: var reason })
         {
             return DeadLetter(open, DeliveryRules.ReasonFor(reason, failure));
         }
         open.GivenUp = (DeliveryRules.ReasonFor(failure, open.Failures + 1), failure, open.Deliveries);
-        (open.Failures, open.WasHandled) = (0, false);
+        open.Failures = 0;
+        open.WasHandled = false;
         return false;
     }
-
-    /// <summary>Returns the delay after an exception that does not count against the event; null for any other exception.</summary>
-    private TimeSpan? BlamelessDelayOf(OpenEntry open, Exception failure) => failure switch
-    {
-        _ when _drained.IsCancellationRequested => TimeSpan.Zero,
-        RetryLaterException later => later.Delay,
-        StreamDecodeException { IsNewerVersion: true } when state.Now - StreamFields.AppendedAt(open.Entry.Id) < options.NewerVersionsWait
-            => options.MinIdle,
-        _ => RedisFailure.IsOutage(failure) ? options.RetryDelay : null,
-    };
 
     private bool DeadLetter(OpenEntry open, string reason)
     {
         var (entry, (_, cause, deliveries)) = (open.Entry, open.GivenUp!.Value);
         var fields = entry.Fields.ToDictionary(field => (string)field.Name!, field => (string)field.Value!);
-        Stored.DeadLetters.Add((new(Stored.NextId(), stream.Name, options.Group, entry.Id, reason, deliveries, state.Now, fields)
+        Stored.DeadLetters.Add((new(Stored.NextDeadLetterId(), stream.Name, options.Group, entry.Id, reason, deliveries, state.Now, fields)
         {
             StackTrace = cause.ToString(),
         }, entry));

@@ -17,12 +17,12 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         => state.CallAsync(() => Find(stream, group) is { } found ? Describe(state.StreamOf(stream), found) : null, cancellationToken);
 
     public Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => state.StreamOf(stream).CreateGroup(group, from), cancellationToken);
+        => state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
 
     public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(
         () => Find(stream, group) is { Consumers.Count: > 0 }
             ? throw new NotSupportedException($"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.")
-            : state.StreamOf(stream).Groups.Remove(group),
+            : state.StreamOf(stream, events).Groups.Remove(group),
         cancellationToken);
 
     public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
@@ -49,7 +49,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         }, cancellationToken);
 
     public Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
-        => state.CallAsync<long>(() => state.StreamOf(stream).Timers.Count, cancellationToken);
+        => state.CallAsync<long>(() => state.StreamOf(stream, events).Timers.Count, cancellationToken);
 
     public Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
         string stream, int count = 100, CancellationToken cancellationToken = default)
@@ -57,7 +57,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         OptionRange.Check(count, 1, 10_000);
         return state.CallAsync<IReadOnlyList<ScheduledEvent>>(() =>
         [
-            .. from timer in state.StreamOf(stream).Timers.Take(count)
+            .. from timer in state.StreamOf(stream, events).Timers.Take(count)
                let name = timer.Name.Split(':', 2)
                select new ScheduledEvent(name[0], name[1], timer.DueAt),
         ], cancellationToken);
@@ -66,7 +66,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
     private StoredGroup? Find(string stream, string group)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        return state.StreamOf(stream).Groups.GetValueOrDefault(group);
+        return state.StreamOf(stream, events).Groups.GetValueOrDefault(group);
     }
 
     private ConsumerGroupStatus Describe(StoredStream stream, StoredGroup group)

@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IDeadLetters"/>
-internal sealed class MemoryDeadLetters(MemoryState state) : IDeadLetters
+internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : IDeadLetters
 {
     public Task<Page<DeadLetter>> ListAsync(
         string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
@@ -32,17 +32,19 @@ internal sealed class MemoryDeadLetters(MemoryState state) : IDeadLetters
 
     public Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
         => state.CallAsync<DeadLetter?>(
-            () => state.StreamOf(stream).DeadLetters.Find(dead => dead.Letter.Id == id).Letter, cancellationToken);
+            () => StreamOf(stream).DeadLetters.Find(dead => dead.Letter.Id == id).Letter, cancellationToken);
 
     public Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
         => state.CallAsync(() => Requeue(stream, id), cancellationToken);
 
     public Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => state.StreamOf(stream).DeadLetters.RemoveAll(dead => dead.Letter.Id == id) > 0, cancellationToken);
+        => state.CallAsync(() => StreamOf(stream).DeadLetters.RemoveAll(dead => dead.Letter.Id == id) > 0, cancellationToken);
+
+    private StoredStream StreamOf(string stream) => state.StreamOf(stream, events);
 
     private string? Requeue(string stream, string id)
     {
-        var stored = state.StreamOf(stream);
+        var stored = StreamOf(stream);
         var dead = stored.DeadLetters.Find(dead => dead.Letter.Id == id);
         return stored.DeadLetters.Remove(dead) ? stored.Append(dead.Entry.Key, dead.Entry.Fields, dead.Letter.Group) : null;
     }
@@ -51,10 +53,10 @@ internal sealed class MemoryDeadLetters(MemoryState state) : IDeadLetters
     private Page<DeadLetter> Scan(string stream, DeadLetterFilter? filter, string? cursor, int count)
     {
         filter ??= new();
-        var (after, until) = cursor is null ? ("0-0", state.StreamOf(stream).NextId())
+        var (after, until) = cursor is null ? ("0-0", StreamOf(stream).NextDeadLetterId())
             : cursor.Split('/') is [var last, var end] && StreamEntryId.IsValid(last) && StreamEntryId.IsValid(end) ? (last, end)
             : throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
-        var found = state.StreamOf(stream).DeadLetters.Select(dead => dead.Letter)
+        var found = StreamOf(stream).DeadLetters.Select(dead => dead.Letter)
             .Where(letter => IsBefore(after, letter.Id) && IsBefore(letter.Id, until) && filter.Matches(letter)
                 && !(state.Now - letter.At < filter.OlderThan) && !(state.Now - letter.At > filter.YoungerThan))
             .Take(count).ToList();

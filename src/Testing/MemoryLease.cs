@@ -13,12 +13,15 @@ internal sealed record LeaseKind(string Family, bool IsShared = false, int Permi
 
 /// <summary>A request for a lease and, once it is granted, the lease itself. A renewed lease never expires.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Usage", "CA2213", Justification = "LostToken must stay usable after the release.")]
-internal sealed class MemoryLease(MemoryState state, string resource, LeaseKind kind, LeaseOptions options) : ILease
+internal sealed class MemoryLease(MemoryState state, object provider, string resource, LeaseKind kind, LeaseOptions options) : ILease
 {
     private readonly CancellationTokenSource _lost = new();
     private readonly TaskCompletionSource<ILease?> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public MemoryState State => state;
+
+    /// <summary>Gets the service whose disposal ends the renewals.</summary>
+    public object Provider => provider;
 
     public string Resource => resource;
 
@@ -51,6 +54,8 @@ internal sealed class MemoryLease(MemoryState state, string resource, LeaseKind 
         (FencingToken, Permit, IsHeld, Deadline) = (token, permit, true, options.AutoRenew ? null : state.Now + options.Ttl);
         _result.SetResult(this);
     }
+
+    public void StopRenewing() => Deadline ??= state.Now + options.Ttl;
 
     /// <summary>Ends the wait, or takes the lease from its holder.</summary>
     public void Expire()

@@ -4,16 +4,25 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <summary>Acquires the leases of one kind.</summary>
-internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind) : ILeaseProvider
+/// <param name="state">The data.</param>
+/// <param name="kind">The kind.</param>
+/// <param name="owner">The service that the host disposes; null for this provider itself.</param>
+internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, object? owner = null) : ILeaseProvider, IDisposable
 {
+    public void Dispose() => state.Change(() => state.Leases.Abandon(this));
+
     public async Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
     {
         options ??= LeaseOptions.Default;
         options.Validate();
         LeaseKeys.Validate(resource, options);
+        if (kind != LeaseKind.Plain && options.Durability != Durability.Memory)
+        {
+            throw new ArgumentException("LeaseOptions.Durability must be Memory for shared leases and semaphores.", nameof(options));
+        }
         cancellationToken.ThrowIfCancellationRequested();
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.
-        var request = state.Change(() => state.Leases.Add(new MemoryLease(state, resource, kind, options with { })));
+        var request = state.Change(() => state.Leases.Add(new MemoryLease(state, owner ?? this, resource, kind, options with { })));
         try
         {
             return await request.Result.WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -27,15 +36,17 @@ internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind) : I
 }
 
 /// <summary>Provides reader/writer locks and semaphores.</summary>
-internal sealed class MemoryLeaseProviders(MemoryState state) : ISharedLeaseProvider, ISemaphoreProvider
+internal sealed class MemoryLeaseProviders(MemoryState state) : ISharedLeaseProvider, ISemaphoreProvider, IDisposable
 {
-    public ILeaseProvider Shared { get; } = new MemoryLeaseProvider(state, new("shared", IsShared: true));
+    public ILeaseProvider Shared => new MemoryLeaseProvider(state, new("shared", IsShared: true), this);
 
-    public ILeaseProvider Exclusive { get; } = new MemoryLeaseProvider(state, new("shared"));
+    public ILeaseProvider Exclusive => new MemoryLeaseProvider(state, new("shared"), this);
+
+    public void Dispose() => state.Change(() => state.Leases.Abandon(this));
 
     public ILeaseProvider WithPermits(int permits)
     {
         OptionRange.Check(permits, 1, SemaphoreProvider.MaxPermits);
-        return new MemoryLeaseProvider(state, new("semaphore", Permits: permits));
+        return new MemoryLeaseProvider(state, new("semaphore", Permits: permits), this);
     }
 }

@@ -5,11 +5,11 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace AspireRedis.Testing;
 
 /// <summary>Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.</summary>
-internal sealed class MemoryRateLimiters : IRateLimiters, IAsyncDisposable
+internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAsyncDisposable
 {
     private static readonly RedisAvailability s_available = new(TimeProvider.System, NullLogger.Instance);
 
-    private readonly LocalLimits _locals = new();
+    private readonly LocalLimits _locals = state.Limits.Join();
 
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
@@ -28,7 +28,7 @@ internal sealed class MemoryRateLimiters : IRateLimiters, IAsyncDisposable
         return PartitionedRateLimiter.Create<TResource, string>(resource => Partition(limit, partition(resource)), StringComparer.Ordinal);
     }
 
-    public ValueTask DisposeAsync() => _locals.DisposeAsync();
+    public ValueTask DisposeAsync() => state.Limits.LeaveAsync();
 
     private sealed class Limiter(RedisRateLimit limit, string key, LocalLimits locals)
         : RedisRateLimiter(limit, key, () => s_available, locals, new(limit.Policy), TimeProvider.System)
@@ -40,5 +40,29 @@ internal sealed class MemoryRateLimiters : IRateLimiters, IAsyncDisposable
 
         protected override Task<RateLimitDecision> WaitAsync(
             PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken) => Task.FromResult(refusal);
+    }
+}
+
+/// <summary>The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.</summary>
+internal sealed class SharedLimits
+{
+    private readonly Lock _lock = new();
+    private LocalLimits? _limits;
+    private int _hosts;
+
+    public LocalLimits Join()
+    {
+        lock (_lock)
+        {
+            return _hosts++ == 0 ? _limits = new() : _limits!;
+        }
+    }
+
+    public ValueTask LeaveAsync()
+    {
+        lock (_lock)
+        {
+            return --_hosts == 0 ? _limits!.DisposeAsync() : default;
+        }
     }
 }

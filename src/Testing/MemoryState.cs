@@ -29,6 +29,8 @@ internal sealed class MemoryState
 
     public bool DeliverEventsTwice { get; set; }
 
+    public TimeSpan DuplicateDelay { get; set; }
+
     public bool RunTransactionsTwice { get; set; }
 
     public List<Type> RepliesToLose { get; } = [];
@@ -41,6 +43,8 @@ internal sealed class MemoryState
     public Dictionary<string, string> Layouts { get; } = [];
 
     public LeaseTable Leases { get; }
+
+    public SharedLimits Limits { get; } = new();
 
     public IEnumerable<StoredStream> Streams => _streams.Values;
 
@@ -58,13 +62,22 @@ internal sealed class MemoryState
     public IEnumerable<string> Busy => Streams.SelectMany(stream => stream.Busy).Concat(Leases.RunningJobs)
         .Concat(Subscriptions.Where(subscription => subscription.IsBusy).Select(subscription => $"the channel {subscription.Type.Name}"));
 
-    /// <summary>Gets the times at which timers fire, retries start, and leases or their waits expire.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines => Streams.SelectMany(stream => stream.Deadlines).Concat(Leases.Deadlines);
+    /// <summary>Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.</summary>
+    public IEnumerable<DateTimeOffset> Deadlines => Streams.SelectMany(stream => stream.Deadlines).Concat(Leases.Deadlines)
+        .Concat(Subscriptions.SelectMany(subscription => subscription.Deadlines));
 
     public StoredStream StreamOf(string name)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
         return _streams.TryGetValue(name, out var stream) ? stream : _streams[name] = new StoredStream(this, name);
+    }
+
+    /// <summary>Returns a stream for a host that inspects it.</summary>
+    /// <exception cref="PartitionException">The host does not know the stream's partitions.</exception>
+    public StoredStream StreamOf(string name, EventTypes events)
+    {
+        EnsureLayout(events.StreamOf(name).Layout, store: false);
+        return StreamOf(name);
     }
 
     public StoredValue ValueOf(string key)

@@ -9,11 +9,18 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public long Epoch => epoch;
 
-    /// <summary>Gets or sets the ordering key, which the first consumer determines.</summary>
+    /// <summary>Gets or sets the consumer that has read the entry; null while any consumer may read it.</summary>
+    public MemoryConsumer? Reader { get; set; }
+
+    /// <summary>Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.</summary>
+    public long ReadNumber { get; set; }
+
+    /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
     public Lazy<string?>? OrderingKey { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether a consumer has received the entry.</summary>
-    public bool IsPending { get; set; }
+    public bool IsPending => ReadNumber > 0;
+
+    public bool HasStarted { get; set; }
 
     public bool IsRunning { get; set; }
 
@@ -24,15 +31,25 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets the number of failures of the handler or, after giving up, of the give-up handler.</summary>
     public int Failures { get; set; }
 
+    public int Interruptions { get; set; }
+
     public (string Reason, Exception Cause, long Deliveries)? GivenUp { get; set; }
 
     public long Deliveries => GivenUp?.Deliveries ?? Failures + (WasHandled ? 2 : 1);
+
+    /// <summary>Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.</summary>
+    public void Release(DateTimeOffset readableAt)
+    {
+        Reader = null;
+        RetryAt = readableAt;
+    }
 }
 
 /// <summary>Decides which consumer gets which entry. Use it only under the lock of <see cref="MemoryState"/>.</summary>
+/// <remarks>As in production, order and the limits on reading apply only to the entries that one consumer has from one partition.</remarks>
 internal sealed class StoredGroup(MemoryState state, StoredStream stream, string name)
 {
-    private int _turn;
+    private long _reads;
 
     public string Name => name;
 
@@ -45,12 +62,16 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public List<MemoryConsumer> Consumers { get; } = [];
 
-    public bool IsReading => !IsPaused && Consumers.Exists(consumer => consumer.IsReading);
+    /// <summary>Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.</summary>
+    public Dictionary<string, DateTimeOffset> FormerTypes { get; } = [];
+
+    public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
 
     // Every entry that can start does so at once, unless the host of its consumer is still starting.
-    public bool IsBusy => Consumers.Exists(consumer => consumer.Running > 0 || consumer.IsStarting);
+    public bool IsBusy => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
 
-    public IEnumerable<DateTimeOffset> Deadlines => IsReading ? Open.Select(open => open.RetryAt).Where(at => at > state.Now) : [];
+    public IEnumerable<DateTimeOffset> Deadlines => Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines)
+        .Concat(HasReader && !IsPaused ? Open.Select(open => open.RetryAt).Where(at => at > state.Now) : []);
 
     public void Add(StoredEntry entry)
     {
@@ -67,28 +88,86 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
             && StreamEntryId.Parse(entry.Id).CompareTo(StreamEntryId.Parse(from.AfterId)) > 0).ForEach(Add);
     }
 
+    /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
+    public bool Handles(StoredEntry entry)
+        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null) || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
+
     public void StartDueWork()
     {
-        if (Open.Count == 0 || !IsReading)
+        if (Open.Count == 0 || IsPaused || !HasReader)
         {
             return;
         }
-        // A shared stream also carries event types that this group does not handle.
-        Open.RemoveAll(open => !Consumers.Exists(consumer => consumer.RouteOf(open.Entry) is not null));
-        HashSet<string> keysInUse = [];
-        foreach (var open in Open)
+        Read();
+        var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
+            .GroupBy(open => (open.Reader!, open.Entry.Key));
+        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an order fails.
+        foreach (var backlog in backlogs.Reverse())
         {
-            var free = Consumers.FindAll(consumer => consumer.IsReading && consumer.HasRoom(Consumers.Sum(other => other.Running)));
-            if (free.Count == 0)
+            Start(backlog.Key.Item1, backlog);
+        }
+    }
+
+    private void Start(MemoryConsumer reader, IEnumerable<OpenEntry> backlog)
+    {
+        HashSet<string> keysInUse = [];
+        foreach (var open in backlog.TakeWhile(_ => reader.HasRoom(Consumers.Sum(consumer => consumer.Running.Count))))
+        {
+            var hasTurn = reader.OrderingKeyOf(open) is not { } key || keysInUse.Add(key);
+            if (hasTurn && !open.IsRunning && open.RetryAt <= state.Now)
             {
-                return;
+                reader.Start(this, open);
             }
-            free.RemoveAll(consumer => consumer.RouteOf(open.Entry) is null);
-            var key = Consumers.First(consumer => consumer.RouteOf(open.Entry) is not null).OrderingKeyOf(open);
-            if ((key is null || keysInUse.Add(key)) && !open.IsRunning && open.RetryAt <= state.Now && free.Count > 0)
+        }
+    }
+
+    /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
+    private void Read()
+    {
+        List<Backlog> backlogs = [];
+        foreach (var open in Open.Where(open => open.Reader is not null))
+        {
+            BacklogOf(open.Reader!, open).Add(open);
+        }
+        var readers = Consumers.FindAll(consumer => consumer.IsReading);
+        foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
+        {
+            // A partition changes its reader only when that reader has no entries left.
+            var holder = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
+            var candidates = holder is null ? readers.Select((_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
+            if (candidates.FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom) is { } next)
             {
-                free[_turn++ % free.Count].Start(this, open);
+                open.Reader = next;
+                open.ReadNumber = ++_reads;
+                open.OrderingKey = null;
+                BacklogOf(next, open).Add(open);
             }
+        }
+
+        Backlog BacklogOf(MemoryConsumer reader, OpenEntry open)
+        {
+            var found = backlogs.Find(backlog => backlog.Reader == reader && backlog.Key == open.Entry.Key);
+            if (found is null)
+            {
+                found = new Backlog(reader, open.Entry.Key);
+                backlogs.Add(found);
+            }
+            return found;
+        }
+    }
+
+    /// <summary>Measures the entries that one consumer has read from one partition.</summary>
+    private sealed record Backlog(MemoryConsumer Reader, string Key)
+    {
+        private int _count;
+        private long _waitingBytes;
+
+        public bool HasRoom => ReadSize.HasRoom(_waitingBytes, _count, Reader.MaxPending);
+
+        public void Add(OpenEntry open)
+        {
+            _count++;
+            _waitingBytes += open.HasStarted ? 0 : open.Entry.Size;
         }
     }
 }

@@ -21,6 +21,8 @@ internal sealed class ChannelBuffer(int capacity)
     private long _bytes;
     private bool _ended;
 
+    public bool IsEmpty => _available.CurrentCount == 0;
+
     /// <summary>Adds a message.</summary>
     /// <returns>true if the message was added; false if it was dropped because the buffer is full.</returns>
     public bool Add(RedisValue payload)

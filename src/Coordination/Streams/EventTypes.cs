@@ -33,13 +33,19 @@ internal sealed class EventTypes
     /// <summary>Returns the description of a type; null if this process has not used it as an event.</summary>
     public EventType? Find(Type type) => _types.GetValueOrDefault(type);
 
-    /// <summary>Returns the partitions of a stream. An unknown stream must be in the default partition.</summary>
+    /// <summary>Returns a stream as this process knows it. An unknown stream must be in the default partition.</summary>
+    public EventStream StreamOf(string stream)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(stream);
+        return _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
+    }
+
+    /// <summary>Returns the partitions of a stream.</summary>
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(
         string stream, RedisDeployment deployment, CancellationToken cancellationToken)
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(stream);
-        var found = _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
+        var found = StreamOf(stream);
         await found.Layout.EnsureAsync(deployment, store: false, cancellationToken).ConfigureAwait(false);
         return found.Parts;
     }

@@ -23,6 +23,12 @@ internal sealed class ReadSize
     /// <summary>Returns the size of the names and values of an entry.</summary>
     public static long Measure(NameValueEntry[] fields) => fields.Sum(f => f.Name.Length() + f.Value.Length());
 
+    /// <summary>Returns whether a consumer may read more entries of a partition.</summary>
+    /// <param name="waitingBytes">The size of its entries that are waiting for a handler.</param>
+    /// <param name="count">The number of its unfinished entries.</param>
+    /// <param name="maxCount">The value of <see cref="ConsumerGroupOptions.MaxPending"/>.</param>
+    public static bool HasRoom(long waitingBytes, int count, int maxCount) => waitingBytes < MaxBytes / 2 && count < maxCount;
+
     /// <summary>Returns the number of entries to read, from 1 to <paramref name="max"/>.</summary>
     /// <param name="max">The maximum number of entries.</param>
     /// <param name="room">The total size that the entries should not exceed, in bytes.</param>

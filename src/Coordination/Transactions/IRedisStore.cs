@@ -66,7 +66,7 @@ public interface IRedisStore
     /// </remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="ArgumentException">The id is empty or too long.</exception>
+    /// <exception cref="ArgumentException">The id is empty, too long or not valid Unicode.</exception>
     /// <exception cref="InvalidOperationException">The caller is the function of a transaction.</exception>
     /// <exception cref="InvalidDataException">The stored value is not a <typeparamref name="T"/>.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>

@@ -1,7 +1,8 @@
+using System.Buffers;
 using System.Collections.Concurrent;
-using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using System.Text.Unicode;
 
 namespace AspireRedis.Coordination;
 
@@ -33,15 +34,22 @@ internal sealed class RecordType(string name, Partitions? partitions, JsonTypeIn
     /// <remarks>The suffix keeps an id such as <c>a:queue</c> apart from the queue of another record's lock.</remarks>
     public static string LockOf(string key) => $"lock:{key}:record";
 
-    /// <exception cref="ArgumentException">The id is empty or too long.</exception>
+    /// <exception cref="ArgumentException">The id is empty, too long or not valid Unicode.</exception>
     public string KeyOf(string id) => $"{name}:{TagOf(id)}:{id}";
 
-    /// <exception cref="ArgumentException">The id is empty or too long.</exception>
+    /// <exception cref="ArgumentException">The id is empty, too long or not valid Unicode.</exception>
     public string TagOf(string id)
     {
         ArgumentException.ThrowIfNullOrEmpty(id);
-        return Encoding.UTF8.GetByteCount(id) <= MaxIdBytes ? Layout.Tags[Layout.NumberOf(id)]
-            : throw new ArgumentException($"The id of a '{name}' must not be longer than {MaxIdBytes} bytes.", nameof(id));
+        // Redis would get the same replacement character for every half of a surrogate pair, so different ids would share a record.
+        var status = Utf8.FromUtf16(id, stackalloc byte[MaxIdBytes], out _, out _, replaceInvalidSequences: false);
+        return status switch
+        {
+            OperationStatus.Done => Layout.Tags[Layout.NumberOf(id)],
+            OperationStatus.DestinationTooSmall
+                => throw new ArgumentException($"The id of a '{name}' must not be longer than {MaxIdBytes} bytes.", nameof(id)),
+            _ => throw new ArgumentException($"The id of a '{name}' must not contain half of a surrogate pair.", nameof(id)),
+        };
     }
 
     public string IndexKeyOf(string index, string tag)

@@ -44,9 +44,37 @@ internal static class DeliveryRules
         }
     }
 
-    /// <summary>Returns whether a handler is called again. <paramref name="failures"/> includes this failure.</summary>
-    public static bool MayRetry(this ConsumerGroupOptions options, Exception failure, long failures)
-        => failure is not PermanentFailureException && failures < options.MaxDeliveries;
+    /// <summary>Decides what follows an exception of a handler or a give-up handler. Has no side effects.</summary>
+    /// <param name="options">The options of the group.</param>
+    /// <param name="failure">The exception.</param>
+    /// <param name="failures">The number of earlier failures that counted against the event.</param>
+    /// <param name="interruptions">The number of earlier outages during this event.</param>
+    /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
+    public static RetryDecision Decide(
+        this ConsumerGroupOptions options, Exception failure, long failures, int interruptions, bool isCancelled)
+    {
+        if (isCancelled)
+        {
+            return new(EntryOutcome.Cancelled);
+        }
+        if (failure is RetryLaterException later)
+        {
+            return new(EntryOutcome.Deferred, later.Delay);
+        }
+        if (RedisFailure.IsOutage(failure))
+        {
+            return new(EntryOutcome.Interrupted, options.DelayAfterOutage(interruptions));
+        }
+        if (failure is PermanentFailureException || failures + 1 >= options.MaxDeliveries)
+        {
+            return new(EntryOutcome.DeadLettered);
+        }
+        return new(EntryOutcome.Failed, options.RetryDelayAfter(failures));
+    }
+
+    /// <summary>Returns the longest time before a retry. It doubles only four times, so that the group continues soon.</summary>
+    public static TimeSpan DelayAfterOutage(this ConsumerGroupOptions options, int interruptions)
+        => options.RetryDelayAfter(Math.Min(interruptions, 4));
 
     /// <summary>Returns the longest time before a retry.</summary>
     public static TimeSpan RetryDelayAfter(this ConsumerGroupOptions options, long doublings)
@@ -61,4 +89,13 @@ internal static class DeliveryRules
     /// <summary>Adds the last failure of the give-up handler to a reason.</summary>
     public static string ReasonFor(string reason, Exception failure)
         => $"{reason}; the give-up handler failed too, with {failure.GetType().Name}: {failure.Message}";
+}
+
+/// <summary>What follows an exception of a handler.</summary>
+/// <param name="Outcome">The outcome of the delivery. <see cref="EntryOutcome.DeadLettered"/> means that the group gives up.</param>
+/// <param name="Delay">The longest time before the next attempt.</param>
+internal readonly record struct RetryDecision(EntryOutcome Outcome, TimeSpan Delay = default)
+{
+    /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
+    public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.DeadLettered;
 }

@@ -193,9 +193,10 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         {
             entry.Failure = e;
             entry.MayBeAcknowledged |= delivery is { MayBeAcknowledged: true };
-            if (OutcomeIfBlameless(entry, e, drained) is { } outcome)
+            var decision = Decide(entry, e, drained);
+            if (!decision.BlamesEvent)
             {
-                return outcome;
+                return decision.Outcome;
             }
             activity.Fail(e);
             if (e is not PermanentFailureException)
@@ -204,7 +205,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                     group.Options.Group, entry.Id, group.Stream, entry.Count.Deliveries);
             }
             var failures = entry.Count.Failures + 1;
-            return group.Options.MayRetry(e, failures) ? EntryOutcome.Failed
+            return decision.Outcome == EntryOutcome.Failed ? EntryOutcome.Failed
                 : await GiveUpAsync(entry, DeliveryRules.ReasonFor(e, failures), e, drained).ConfigureAwait(false);
         }
     }
@@ -235,19 +236,20 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
         => group.Options.CallAsync(handlerAsync, delivery, group.Clock, _reportOverdue, drained);
 
-    /// <summary>Returns the outcome of an exception that does not count against the event; null for any other exception.</summary>
-    private EntryOutcome? OutcomeIfBlameless(InFlightEntry entry, Exception failure, CancellationToken drained)
+    /// <summary>Applies the rules for retries to an exception, and reports an outage.</summary>
+    private RetryDecision Decide(InFlightEntry entry, Exception failure, CancellationToken drained)
     {
-        if (group.Fence is { IsLost: true } || drained.IsCancellationRequested)
+        var isCancelled = group.Fence is { IsLost: true } || drained.IsCancellationRequested;
+        var decision = group.Options.Decide(failure, entry.Count.Failures, entry.Interruptions, isCancelled);
+        if (decision.Outcome == EntryOutcome.Deferred)
         {
-            return EntryOutcome.Cancelled;
+            entry.RequestedDelay = decision.Delay;
         }
-        if (failure is RetryLaterException later)
+        if (decision.Outcome == EntryOutcome.Interrupted)
         {
-            entry.RequestedDelay = later.Delay;
-            return EntryOutcome.Deferred;
+            Interrupt(failure);
         }
-        return RedisFailure.IsOutage(failure) ? Interrupt(failure) : null;
+        return decision;
     }
 
     private EntryOutcome Interrupt(Exception failure)
@@ -301,13 +303,14 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             }
             catch (Exception e)
             {
-                if (OutcomeIfBlameless(entry, e, drained) is { } outcome)
+                var decision = Decide(entry, e, drained);
+                if (!decision.BlamesEvent)
                 {
-                    return outcome;
+                    return decision.Outcome;
                 }
                 group.Logger.LogWarning(e, "The give-up handler of group {Group} failed for entry {EntryId} of {Stream}.",
                     group.Options.Group, entry.Id, group.Stream);
-                if (group.Options.MayRetry(e, entry.Count.Failures + 1))
+                if (decision.Outcome == EntryOutcome.Failed)
                 {
                     return EntryOutcome.Failed;
                 }

@@ -11,10 +11,13 @@ internal sealed class HandledTypes(RedisDeployment deployment, string stream, st
     /// <summary>The interval at which each instance must call <see cref="AnnounceAsync"/>.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
 
+    /// <summary>The time for which Redis remembers an announcement.</summary>
+    public static readonly TimeSpan Lifetime = 5 * Interval;
+
     private static readonly RedisScript s_announce = RedisScript.Load<HandledTypes>("announce-handlers", repeatable: true);
 
     public Task AnnounceAsync(CancellationToken cancellationToken)
-        => deployment.EvaluateAsync(s_announce, [.. eventNames.Select(KeyOf)], [(long)(5 * Interval).TotalMilliseconds], cancellationToken);
+        => deployment.EvaluateAsync(s_announce, [.. eventNames.Select(KeyOf)], [(long)Lifetime.TotalMilliseconds], cancellationToken);
 
     /// <summary>Returns true if an instance of the group has recently had a handler for an event type.</summary>
     public Task<bool> ContainsAsync(string eventName, CancellationToken cancellationToken) => deployment.RunAsync(

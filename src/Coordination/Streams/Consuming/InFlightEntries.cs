@@ -11,7 +11,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     private TaskCompletionSource? _roomMade;
     private long _waitingBytes;
 
-    private bool HasRoom => _waitingBytes < ReadSize.MaxBytes / 2 && _entries.Count < maxCount;
+    private bool HasRoom => ReadSize.HasRoom(_waitingBytes, _entries.Count, maxCount);
 
     /// <summary>
     /// Waits while there are too many entries, or those that are waiting for a handler use half of <see cref="ReadSize.MaxBytes"/>. Do not

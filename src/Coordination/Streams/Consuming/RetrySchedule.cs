@@ -19,15 +19,18 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     private readonly Channel<(InFlightEntry Entry, long RetryAt)> _due = Channel.CreateUnbounded<(InFlightEntry, long)>();
 
     /// <summary>Schedules the retry of an entry.</summary>
-    /// <remarks>
-    /// The delay doubles with each failure up to the maximum, and is randomly shortened by up to half. During an outage of Redis, it
-    /// doubles only four times, so that the group continues soon afterwards.
-    /// </remarks>
+    /// <remarks>Unless the handler has chosen the delay, it is randomly shortened by up to half.</remarks>
     public void Add(InFlightEntry entry, EntryOutcome outcome)
     {
-        var doublings = outcome == EntryOutcome.Interrupted ? Math.Min(entry.Interruptions++, 4) : entry.Count.Failures - 1;
-        Add(entry, outcome == EntryOutcome.Deferred ? entry.RequestedDelay
-            : group.Options.RetryDelayAfter(doublings) * (1 - (Random.Shared.NextDouble() / 2)));
+        if (outcome == EntryOutcome.Deferred)
+        {
+            Add(entry, entry.RequestedDelay);
+            return;
+        }
+        var longest = outcome == EntryOutcome.Interrupted
+            ? group.Options.DelayAfterOutage(entry.Interruptions++)
+            : group.Options.RetryDelayAfter(entry.Count.Failures - 1);
+        Add(entry, longest * (1 - (Random.Shared.NextDouble() / 2)));
     }
 
     /// <summary>Claims and dispatches the entries whose retry is due, until the consumer stops.</summary>

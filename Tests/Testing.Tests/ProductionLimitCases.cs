@@ -1,0 +1,393 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing.Tests;
+
+public sealed class RedisProductionLimitTests(RedisFixture redis) : ProductionLimitCases, IClassFixture<RedisFixture>
+{
+    public override async Task InitializeAsync()
+    {
+        var options = RedisConnectionString.Parse(redis.ConnectionString);
+        options.AllowAdmin = true;
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
+        await connection.GetServers()[0].FlushAllDatabasesAsync();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder)
+        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+
+    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
+}
+
+public sealed class MemoryProductionLimitTests : ProductionLimitCases
+{
+    private readonly InMemoryRedis _redis = new(new TestClock());
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    protected override async Task SoonAsync(Func<Task> assertions)
+    {
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
+        await assertions();
+    }
+}
+
+/// <summary>The limits of Redis that memory must share. Otherwise, a wrong program would pass its tests and fail in production.</summary>
+public abstract class ProductionLimitCases : TestHosts
+{
+    private static readonly TimeSpan s_brief = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_long = TimeSpan.FromHours(1);
+    private static readonly Partitions s_four = new("four", 4);
+
+    private IConsumerGroups Groups => Get<IConsumerGroups>();
+
+    private IDeadLetters DeadLetters => Get<IDeadLetters>();
+
+    private IEnumerable<long> Amounts => Deliveries.Select(delivery => delivery.Event.Amount);
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Key_does_not_order_two_instances_without_several_partitions(bool hasOnePartition)
+    {
+        FailFirstEvent();
+        for (var host = 0; host < 2; host++)
+        {
+            await StartStuckAsync(events =>
+            {
+                events.OrderingKey = _ => "all";
+                events.Partitions = hasOnePartition ? new("one", 1) : null;
+                events.PartitionKey = hasOnePartition ? _ => "all" : null;
+            }, group => group.MaxPending = group.BatchSize = 1);
+        }
+
+        await PublishAsync(new("ann", 1), new("ann", 2));
+
+        await SoonAsync(() => Assert.Equal([1, 2], Amounts.Order()));
+    }
+
+    [Fact]
+    public async Task Ordering_key_does_not_order_two_partitions()
+    {
+        FailFirstEvent();
+        await StartStuckAsync(events =>
+        {
+            Partition(events);
+            events.OrderingKey = _ => "all";
+        });
+        var other = Enumerable.Range(0, 100).Select(n => $"{n}").First(id => s_four.NumberOf(id) != s_four.NumberOf("ann"));
+
+        await PublishAsync(new("ann", 1), new(other, 2));
+
+        await SoonAsync(() => Assert.Equal([1, 2], Amounts.Order()));
+    }
+
+    [Fact]
+    public async Task Partition_orders_two_instances_despite_a_retry()
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new IOException() : Task.CompletedTask;
+        for (var host = 0; host < 2; host++)
+        {
+            await StartAsync(redis => redis.ConfigureEvent<Credited>(Partition)
+                .AddHandler<Credited, Handler>("bank", group => group.RetryDelay = s_brief));
+        }
+
+        await PublishAsync(new("ann", 1), new("ann", 2), new("ann", 3));
+
+        await SoonAsync(() => Assert.Equal([1, 1, 2, 3], Amounts));
+    }
+
+    [Fact]
+    public async Task Failing_key_stops_all_keys_at_MaxPending()
+    {
+        FailFirstEvent();
+        await StartStuckAsync(events => events.OrderingKey = credited => credited.AccountId, group =>
+        {
+            group.MaxPending = 5;
+            group.BatchSize = 1;
+        });
+
+        await PublishAsync([.. Enumerable.Repeat(new Credited("ann", 1), 20), new("bob", 2)]);
+
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 5, Lag: 16 }));
+        Assert.DoesNotContain(2, Amounts);
+    }
+
+    [Fact]
+    public async Task Large_events_behind_a_failing_key_stop_all_keys()
+    {
+        FailFirstEvent();
+        await StartStuckAsync(events => events.OrderingKey = credited => $"{credited.Amount}");
+
+        await PublishAsync([.. Enumerable.Repeat(new Credited(new string('x', 200_000), 1), 30), new("bob", 2)]);
+
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: > 10, Lag: > 0 }));
+        Assert.DoesNotContain(2, Amounts);
+    }
+
+    [Fact]
+    public async Task Restart_ends_the_delay_that_a_handler_has_asked_for()
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long) : Task.CompletedTask;
+        await StartAsync();
+        var first = await StartHandlerAsync(group => group.MinIdle = s_brief);
+        await PublishAsync(new Credited("ann"));
+        await SoonAsync(() => Assert.Single(Deliveries));
+
+        await first.StopAsync();
+        await StartHandlerAsync(group => group.MinIdle = s_brief);
+
+        await SoonAsync(() => Assert.Equal(2, Deliveries.Count));
+    }
+
+    [Fact]
+    public async Task Newer_version_waits_and_later_events_overtake_it()
+    {
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = _ => "all")
+            .AddHandler<Credited, Handler>("bank"));
+        var newer = await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.Version = 2));
+
+        await newer.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Credited("ann", 1));
+        await PublishAsync(new Credited("ann", 2));
+
+        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: 1, Lag: 0, DeadLetters: 0 }));
+        await SoonAsync(() => Assert.Equal([2], Amounts));
+    }
+
+    [Fact]
+    public async Task Other_type_in_a_stream_that_is_not_shared_becomes_a_dead_letter()
+    {
+        await StartHandlerAsync();
+        var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
+
+        await other.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Audited("lost"));
+
+        await SoonAsync(async () => Assert.Equal(
+            "unknown event type 'audited'", Assert.Single((await DeadLetters.ListAsync(Stream)).Items).Reason));
+    }
+
+    [Fact]
+    public async Task Shared_stream_keeps_an_event_while_its_only_handler_restarts()
+    {
+        var old = await StartAsync(redis => Share(redis));
+        await (await StartAsync(redis => Share(redis).AddHandler<Audited, Auditor>("bank"))).StopAsync();
+
+        await Events.PublishAsync(new Audited("kept"));
+        await Events.PublishAsync(new Credited("ann"));
+        await SoonAsync(() => Assert.Single(Deliveries));
+        await old.StopAsync();
+        await StartAsync(redis => Share(redis).AddHandler<Audited, Auditor>("bank"));
+
+        await SoonAsync(() => Assert.Equal(["kept"], Notes));
+
+        RedisCoordinationBuilder Share(RedisCoordinationBuilder redis)
+        {
+            redis.Services.AddSingleton(Notes);
+            return redis.ConfigureEvent<Credited>(events => events.Stream = Stream).ConfigureEvent<Audited>(events => events.Stream = Stream)
+                .AddHandler<Credited, Handler>("bank", group => group.MinIdle = s_brief);
+        }
+    }
+
+    [Fact]
+    public async Task Timers_with_the_same_time_fire_in_the_order_of_their_keys()
+    {
+        await StartHandlerAsync(group => group.MaxConcurrency = 1);
+
+        await Store.WriteAsync(
+            tx => Array.ForEach(["warn", "close", "archive"], key => tx.Schedule(new Credited(key), DateTimeOffset.UnixEpoch, key)));
+
+        await SoonAsync(() => Assert.Equal(["archive", "close", "warn"], Deliveries.Select(delivery => delivery.Event.AccountId)));
+    }
+
+    [Fact]
+    public async Task Timer_fires_during_a_pause_and_can_then_no_longer_be_cancelled()
+    {
+        await StartAsync();
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseAsync(Stream, "bank");
+        await StartHandlerAsync();
+
+        await Events.ScheduleAsync(new Credited("ann"), s_brief, "key");
+        await SoonAsync(async () => Assert.Equal(0, await Groups.CountScheduledAsync(Stream)));
+        await Events.CancelScheduledAsync<Credited>("key");
+        await Groups.ResumeAsync(Stream, "bank");
+
+        await SoonAsync(() => Assert.Single(Deliveries));
+    }
+
+    [Fact]
+    public async Task Host_without_the_partitions_of_a_stream_cannot_inspect_it()
+    {
+        await StartAsync();
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(Partition).AddHandler<Credited, Handler>("bank"));
+
+        await Assert.ThrowsAsync<PartitionException>(() => DeadLetters.CountAsync(Stream));
+        await Assert.ThrowsAsync<PartitionException>(() => Groups.DescribeAsync(Stream, "bank"));
+    }
+
+    [Fact]
+    public async Task Fencing_token_does_not_fit_into_32_bits()
+    {
+        await StartAsync();
+
+        await using var lease = await Leases.AcquireAsync("door");
+
+        Assert.True(lease.FencingToken > uint.MaxValue);
+    }
+
+    [Fact]
+    public async Task Lease_of_a_disposed_host_expires()
+    {
+        await StartAsync();
+        var services = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
+        services.AddRedisCoordination();
+        Connect(services);
+        using (var host = services.Build())
+        {
+            await host.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("door", new LeaseOptions { Ttl = 5 * s_brief });
+        }
+
+        await SoonAsync(async () => Assert.Null((await Get<ILeaseInspector>().DescribeAsync("door")).Holder));
+    }
+
+    [Fact]
+    public async Task Semaphores_and_shared_leases_are_independent_and_never_durable()
+    {
+        await StartAsync();
+        var semaphores = Get<ISemaphoreProvider>();
+        var exclusive = Get<ISharedLeaseProvider>().Exclusive;
+
+        await using var plain = await Leases.AcquireAsync("door");
+        await using var writer = await exclusive.TryAcquireAsync("door");
+        await using var first = await semaphores.WithPermits(1).TryAcquireAsync("door");
+        await using var second = await semaphores.WithPermits(2).TryAcquireAsync("door");
+
+        Assert.NotNull(writer);
+        Assert.Equal((1, 2), (first?.Permit, second?.Permit));
+        await Assert.ThrowsAsync<ArgumentException>(() => exclusive.AcquireAsync("gate", new() { Durability = Durability.Replica }));
+    }
+
+    [Fact]
+    public async Task Id_with_half_a_surrogate_pair_is_refused()
+    {
+        await StartAsync();
+
+        await Assert.ThrowsAsync<ArgumentException>(() => Store.WriteAsync(tx => tx.Set("😀"[..1], new Account(1))));
+        await Store.WriteAsync(tx => tx.Set("😀", new Account(1)));
+
+        Assert.Equal(1, await BalanceAsync("😀"));
+    }
+
+    [Fact]
+    public async Task Index_orders_by_exact_score_and_then_by_the_bytes_of_the_id()
+    {
+        await StartAsync();
+        (string Id, double Score)[] sorted = [("B", 0), ("a", 0), ("b", -0.0), ("\uffee", 0), ("😀", 0), ("y", 0.3), ("x", 0.1 + 0.2)];
+        await Store.WriteAsync(tx =>
+        {
+            foreach (var (id, score) in Enumerable.Reverse(sorted))
+            {
+                tx.Set(id, new Account(0));
+                tx.AddToIndex<Account>("all", id, score);
+            }
+        });
+
+        string? cursor = null;
+        foreach (var (id, _) in sorted)
+        {
+            var page = await Store.ListAsync<Account>("all", cursor, count: 1);
+            Assert.Equal(id, Assert.Single(page.Items).Key);
+            cursor = page.Next;
+        }
+    }
+
+    [Fact]
+    public async Task Slow_subscriber_gets_a_gap_instead_of_a_burst()
+    {
+        await StartAsync(redis => redis.ConfigureChannel<Audited>(channel => channel.Capacity = 2));
+        var subscriber = new SlowSubscriber(Get<TimeProvider>());
+        await using var subscription = await Get<IChannels>().SubscribeAsync(subscriber);
+
+        await Store.WriteAsync(tx => Enumerable.Range(0, 100).ToList().ForEach(n => tx.Send(new Audited($"{n}"))));
+
+        await SoonAsync(() => Assert.Equal(100, subscriber.Handled + subscriber.Dropped));
+        Assert.True(subscriber.Dropped > 0);
+    }
+
+    [Fact]
+    public async Task Rate_limit_counts_the_calls_of_all_hosts()
+    {
+        var limit = new SlidingWindowLimit { Policy = "calls", PermitLimit = 3, Window = s_long, DecisionTimeout = TimeSpan.FromSeconds(5) };
+        await using var one = (await StartAsync()).Services.GetRequiredService<IRateLimiters>().Create(limit, "ann");
+        await using var other = (await StartAsync()).Services.GetRequiredService<IRateLimiters>().Create(limit, "ann");
+
+        Assert.True((await one.AcquireAsync(2)).IsAcquired);
+
+        Assert.False((await other.AcquireAsync(2)).IsAcquired);
+    }
+
+    /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    private static void Partition(EventOptions<Credited> events)
+    {
+        events.Partitions = s_four;
+        events.PartitionKey = credited => credited.AccountId;
+    }
+
+    private void FailFirstEvent() => OnEvent = (credited, _, _) => credited.Amount == 1 ? throw new IOException() : Task.CompletedTask;
+
+    /// <summary>Starts a consumer that does not retry a failed event during the test.</summary>
+    private Task<IHost> StartStuckAsync(Action<EventOptions<Credited>> configureEvent, Action<ConsumerGroupOptions>? configureGroup = null)
+        => StartAsync(redis => redis.ConfigureEvent(configureEvent).AddHandler<Credited, Handler>("bank", group =>
+        {
+            group.RetryDelay = group.MaxRetryDelay = group.MinIdle = s_long;
+            configureGroup?.Invoke(group);
+        }));
+
+    private async Task PublishAsync(params Credited[] events)
+    {
+        foreach (var credited in events)
+        {
+            await Events.PublishAsync(credited);
+        }
+    }
+
+    private Task SoonAsync(Action assertions) => SoonAsync(() =>
+    {
+        assertions();
+        return Task.CompletedTask;
+    });
+
+    public sealed class Auditor(ConcurrentQueue<string> notes) : IEventHandler<Audited>
+    {
+        public Task HandleAsync(Audited message, EventContext context, CancellationToken cancellationToken)
+        {
+            notes.Enqueue(message.Note);
+            return Task.CompletedTask;
+        }
+    }
+
+    private sealed class SlowSubscriber(TimeProvider clock) : IChannelHandler<Audited>
+    {
+        public long Handled { get; private set; }
+
+        public long Dropped { get; private set; }
+
+        public async Task HandleAsync(Audited message, CancellationToken cancellationToken)
+        {
+            await Task.Delay(s_brief, clock, cancellationToken);
+            Handled++;
+        }
+
+        public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
+        {
+            Dropped += gap.Dropped;
+            return Task.CompletedTask;
+        }
+    }
+}

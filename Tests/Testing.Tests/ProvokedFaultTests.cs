@@ -1,0 +1,111 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing.Tests;
+
+/// <summary>Tests the faults that memory causes on purpose, where Redis would cause them only by chance.</summary>
+public sealed class ProvokedFaultTests : TestHosts
+{
+    private static readonly Partitions s_four = new("four", 4);
+
+    private readonly InMemoryRedis _redis = new(new TestClock());
+
+    private IEnumerable<long> Amounts => Deliveries.Select(delivery => delivery.Event.Amount);
+
+    [Fact]
+    public async Task Partitions_overtake_each_other_and_share_entry_ids()
+    {
+        await StartAsync(Partition);
+        var other = Enumerable.Range(0, 100).Select(n => $"{n}").First(id => s_four.NumberOf(id) != s_four.NumberOf("ann"));
+        await Events.PublishAsync(new Credited("ann", 1));
+        await Events.PublishAsync(new Credited(other, 2));
+
+        await StartAsync(redis =>
+        {
+            Partition(redis);
+            redis.AddHandler<Credited, Handler>("bank", group => group.MaxConcurrency = 1);
+        });
+        await _redis.WaitUntilIdleAsync();
+
+        Assert.Equal([2, 1], Amounts);
+        Assert.Single(Deliveries.Select(delivery => delivery.Context.EntryId).Distinct());
+
+        static void Partition(RedisCoordinationBuilder redis) => redis.ConfigureEvent<Credited>(events =>
+        {
+            events.Partitions = s_four;
+            events.PartitionKey = credited => credited.AccountId;
+        });
+    }
+
+    [Fact]
+    public async Task Late_duplicate_arrives_after_later_events_with_its_key()
+    {
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = credited => credited.AccountId)
+            .AddHandler<Credited, Handler>("bank"));
+        _redis.DeliverEventsTwice = true;
+        _redis.DuplicateDelay = TimeSpan.FromMinutes(1);
+
+        await Events.PublishAsync(new Credited("ann", 1));
+        await Events.PublishAsync(new Credited("ann", 2));
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(59));
+        Assert.Equal([1, 2], Amounts);
+        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+
+        Assert.Equal([1, 2, 1, 2], Amounts);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Advancing_wakes_a_handler_at_the_end_of_each_delay(bool isCancellable)
+    {
+        var start = _redis.Clock.GetUtcNow();
+        OnEvent = async (_, _, token) =>
+        {
+            for (var step = 0; step < 2; step++)
+            {
+                await Task.Delay(TimeSpan.FromSeconds(2), _redis.Clock, isCancellable ? token : default);
+                Notes.Enqueue($"{(_redis.Clock.GetUtcNow() - start).TotalSeconds}");
+            }
+        };
+        await StartHandlerAsync();
+        await Events.PublishAsync(new Credited("ann"));
+
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(["2", "4"], Notes);
+    }
+
+    [Fact]
+    public async Task Sleeping_handler_is_cancelled_at_its_timeout()
+    {
+        var start = _redis.Clock.GetUtcNow();
+        OnEvent = (_, _, token) => Task.Delay(TimeSpan.FromHours(1), _redis.Clock, token);
+        await StartHandlerAsync(group =>
+        {
+            group.HandlerTimeout = TimeSpan.FromSeconds(5);
+            group.MaxDeliveries = 1;
+        });
+        await Events.PublishAsync(new Credited("ann"));
+
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(start.AddSeconds(5), Assert.Single(_redis.DeadLetters()).At);
+    }
+
+    [Fact]
+    public async Task Clock_stands_still_while_a_handler_works_within_a_timeout()
+    {
+        var working = new TaskCompletionSource();
+        OnEvent = (_, _, token) => working.Task.WaitAsync(TimeSpan.FromSeconds(1), _redis.Clock, token);
+        await StartHandlerAsync();
+        await Events.PublishAsync(new Credited("ann"));
+        _redis.IdleTimeout = TimeSpan.FromMilliseconds(200);
+
+        await Assert.ThrowsAsync<TimeoutException>(() => _redis.AdvanceAsync(TimeSpan.FromMinutes(1)));
+
+        working.SetResult();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+}

@@ -1,0 +1,27 @@
+namespace AspireRedis.Testing;
+
+/// <summary>One call of a handler, which may be sleeping on a <see cref="TestClock"/>.</summary>
+/// <remarks>Use the properties only under the lock of <see cref="MemoryState"/>.</remarks>
+internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
+{
+    private static readonly AsyncLocal<RunningWork?> s_current = new();
+
+    private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
+    private readonly DateTimeOffset _timeoutAt = state.Now + timeout ?? DateTimeOffset.MaxValue;
+
+    public static RunningWork? Current { get => s_current.Value; set => s_current.Value = value; }
+
+    /// <summary>Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.</summary>
+    public bool IsAsleep => _delays.Exists(sleep => !sleep.Delay.IsCompleted && sleep.End > state.Now);
+
+    /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
+    public IEnumerable<DateTimeOffset> Deadlines => IsAsleep
+        ? _delays.Select(sleep => sleep.End).Append(_timeoutAt).Where(at => at > state.Now)
+        : [];
+
+    public void Sleep(Task delay, DateTimeOffset end) => state.Change(() =>
+    {
+        _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
+        _delays.Add((delay, end));
+    });
+}
