@@ -243,12 +243,14 @@ public abstract class ProductionLimitCases : TestHosts
     public async Task Lease_of_a_disposed_host_expires()
     {
         await StartAsync();
-        var services = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
-        services.AddRedisCoordination();
-        Connect(services);
-        using (var host = services.Build())
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.AddRedisCoordination();
+        Connect(builder);
+        using (var host = builder.Build())
         {
+            await host.StartAsync();
             await host.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("door", new LeaseOptions { Ttl = 5 * s_brief });
+            await host.StopAsync();
         }
 
         await SoonAsync(async () => Assert.Null((await Get<ILeaseInspector>().DescribeAsync("door")).Holder));

@@ -83,7 +83,7 @@ internal sealed class JobRunner(
                     alarm.Set(null);
                     return result;
                 }
-                catch (Exception e) when (e.IsRedisError() && e is not LeaseLostException)
+                catch (Exception e) when (e.IsRedisError())
                 {
                     alarm.Set($"The job {id} waits for Redis: {e.Message}", e);
                     await Task.Delay(s_pause, clock, until).ConfigureAwait(false);

@@ -50,8 +50,7 @@ internal sealed class ServerRequirements(RedisDeployment deployment, Durability 
                 logger.LogWarning("The server does not offer the command WAIT. Writes cannot wait for a replica, so a failover can lose them.");
             }
         }
-        catch (Exception e) when ((e.IsRedisError() && e is not DurabilityNotSupportedException)
-            || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
+        catch (Exception e) when (e.IsRedisError() || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
         {
             // The connection already logs that Redis is unavailable.
             logger.Log(durability == Durability.Fsync ? LogLevel.Warning : LogLevel.Debug,

@@ -127,9 +127,13 @@ public static class RedisFailure
     }, CommandFlags.None, reply);
 
     /// <summary>
-    /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example by cancelling or
-    /// by passing an invalid argument.
+    /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example by cancelling, by
+    /// passing an invalid argument, or by using a lost lease.
     /// </summary>
-    internal static bool IsRedisError(this Exception exception)
-        => exception is RedisException or TimeoutException || Of(exception) != RedisFailureKind.Final;
+    internal static bool IsRedisError(this Exception exception) => exception switch
+    {
+        CoordinationException own => own.IsTransient || own.InnerException is RedisServerException,
+        RedisException or TimeoutException => true,
+        _ => Of(exception) != RedisFailureKind.Final,
+    };
 }
