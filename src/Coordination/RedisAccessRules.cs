@@ -11,6 +11,7 @@ public sealed class RedisAccessRules
     private const string Strings = "+type +exists +get +mget +getrange +set +del +pttl +pexpire";
     private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
     private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
+    private const string MarkHashes = "+type +hget +hset +pexpire +persist +zadd +zrem +zrange +zrank +zscore +zcard +zcount";
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers";
@@ -40,14 +41,13 @@ public sealed class RedisAccessRules
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams) => With(
         $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams,
-        stream => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"]);
+        stream => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"]).WithMarks(streams);
 
     /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
     /// <param name="group">The name of the group.</param>
     /// <param name="streams">The names of the streams.</param>
     public RedisAccessRules Handles(string group, params string[] streams)
-        => Publishes(streams).With(Groups, streams, KeysOf).With(Strings, [group], name => [$"~handled:*:{name}:*"])
-            .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
+        => Publishes(streams).With(Groups, streams, KeysOf).Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
     /// <param name="names">The names of the channels, including the <c>channelPrefix</c> of the connection string.</param>
@@ -77,14 +77,15 @@ public sealed class RedisAccessRules
         => With($"{Strings} {SortedSets}", names, name => [
             $"~recurring-job-*:{{default}}:{name}*", $"~index:recurring-job-*:{{default}}:{name}:*",
             "~recurring-job-state:partitions", "~recurring-job-declaration:partitions"])
-            .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })]);
+            .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })])
+            .WithMarks([.. names.Select(name => $"job:{name}")]);
 
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>
     public RedisAccessRules RateLimits() => Locks("ratelimit:");
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
     public RedisAccessRules IdempotencyKeys()
-        => Records("idempotency-claim", "idempotency-answer").Locks("idempotency-lock:").With(Strings, ["request"], name => [$"~handled:*:{name}:*"]);
+        => Records("idempotency-claim", "idempotency-answer").Locks("idempotency-lock:").WithMarks(["request"]);
 
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
     public override string ToString() => string.Join(' ', _grants.Distinct().GroupBy(grant => grant.Commands, grant => grant.Pattern)
@@ -92,6 +93,8 @@ public sealed class RedisAccessRules
 
     // A name with a hash tag is itself the key of its stream.
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
+
+    private RedisAccessRules WithMarks(string[] families) => With(MarkHashes, families, family => [$"~handled:*:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {

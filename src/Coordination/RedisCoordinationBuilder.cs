@@ -54,7 +54,9 @@ public sealed class RedisCoordinationBuilder
 
     /// <summary>Runs a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.</summary>
     /// <typeparam name="TEvent">The event type.</typeparam>
-    /// <typeparam name="THandler">The handler. It may also implement <see cref="IGiveUpHandler{T}"/>.</typeparam>
+    /// <typeparam name="THandler">
+    /// The handler, which may be an <see cref="ITransactionalHandler{T}"/>. It may also implement <see cref="IGiveUpHandler{T}"/>.
+    /// </typeparam>
     /// <param name="group">
     /// The name of the consumer group. Each group gets every event, and its instances share the work. A group can have one handler for each
     /// event type; a second one makes the host's start fail.

@@ -81,8 +81,9 @@ public static class RedisCoordinationServiceCollectionExtensions
             Options(services).Events, Options(services).SerializerOptions, Options(services).StreamRetentionPeriod,
             Options(services).Handlers.Select(handler => handler.Event)));
         Add<IStorage>(Create<RedisStorage>);
-        Add<IRedisStore>(services => ActivatorUtilities.CreateInstance<RedisStore>(
-            services, Options(services).SerializerOptions, services.GetRequiredService<ILogger<RedisStore>>()));
+        Add(services => ActivatorUtilities.CreateInstance<RedisStore>(services, services.GetRequiredService<ILogger<RedisStore>>()));
+        Add<IRedisStore>(services => services.GetRequiredService<RedisStore>());
+        Add<IMarkStore>(services => services.GetRequiredService<RedisStore>());
         Add<IEventPublisher>(Create<EventPublisher>);
         Add<IChannels>(Create<RedisChannels>);
         Add<ConsumerFactory>(services => (stream, routes, options) => ActivatorUtilities.CreateInstance<ConsumerGroup>(

@@ -8,7 +8,8 @@ namespace AspireRedis.Testing;
 /// <summary>Calls the handlers of one group in one host. It follows the <see cref="DeliveryRules"/>.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "A stuck handler may outlive the consumer.")]
 internal sealed class MemoryConsumer(
-    MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, ILogger logger) : IConsumer
+    MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, IMarkStore marks,
+    ILogger logger) : IConsumer
 {
     private readonly CancellationTokenSource _drained = new();
     private readonly Dictionary<RunningWork, Task> _running = [];
@@ -90,9 +91,15 @@ internal sealed class MemoryConsumer(
             {
                 _running.Remove(work);
                 open.IsRunning = false;
+                // The duplicate of DeliverEventsTwice must reach the handler, so that a test sees its effects outside Redis twice.
+                open.IsRepeated = failure is not null;
                 if (isSkipped || IsFinished(open, failure))
                 {
                     group.Open.Remove(open);
+                    if (open is { GivenUp: null, Marks: { } handled })
+                    {
+                        state.ExpireMarks(handled, options.DeduplicationPeriod);
+                    }
                 }
             });
         });
@@ -123,10 +130,6 @@ internal sealed class MemoryConsumer(
         var entry = open.Entry;
         try
         {
-            var route = RouteOf(entry)
-                ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
-            // This throws if the ordering key could not be determined.
-            _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
             var context = new EventContext(StreamFields.Find(entry.Fields, StreamFields.RawEventId)!)
             {
                 OccurredAt = StreamFields.OccurredAtOf(entry.Id, entry.Fields),
@@ -137,13 +140,27 @@ internal sealed class MemoryConsumer(
                 Stream = entry.Key,
                 EntryId = entry.Id,
             };
-            var delivery = new Delivery(stream.Name, route.Decode(entry.Fields), context, options)
+            using var last = new Delivery(marks, stream.Name, context, options, logger);
+            if (open.GivenUp is not null && await last.TryResumeAsync(_drained.Token).ConfigureAwait(false))
             {
+                open.GivenUp = null;
+                open.Marks = last.Marks.Keys;
+                return null;
+            }
+            var route = RouteOf(entry)
+                ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
+            // This throws if the ordering key could not be determined.
+            _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
+            using var delivery = new Delivery(marks, stream.Name, context, options, logger)
+            {
+                Event = route.Decode(entry.Fields),
                 IsGivingUp = open.GivenUp is not null,
+                IsRepeated = open.IsRepeated,
             };
             var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
                 : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
             await options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token).ConfigureAwait(false);
+            open.Marks ??= delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             return null;
         }
         catch (Exception e)

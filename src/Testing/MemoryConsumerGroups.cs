@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IConsumerGroups"/>
-internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events) : IConsumerGroups
+internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events, IMarkStore marks) : IConsumerGroups
 {
     public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
         => state.CallAsync<IReadOnlyList<ConsumerGroupStatus>>(() =>
@@ -19,11 +19,24 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
     public Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
         => state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
 
-    public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(
-        () => Find(stream, group) is { Consumers.Count: > 0 }
-            ? throw new NotSupportedException($"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.")
-            : state.StreamOf(stream, events).Groups.Remove(group),
-        cancellationToken);
+    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+    {
+        var exists = await state.CallAsync(() =>
+        {
+            if (Find(stream, group) is not { } found)
+            {
+                return false;
+            }
+            if (found.Consumers.Count > 0)
+            {
+                throw new NotSupportedException($"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.");
+            }
+            state.StreamOf(stream).Epochs[group] = found.Epoch + 1;
+            return state.StreamOf(stream).Groups.Remove(group);
+        }, cancellationToken).ConfigureAwait(false);
+        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
+        return exists;
+    }
 
     public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
         => state.CallAsync(() => (Find(stream, group)?.IsPaused = true) is not null, cancellationToken);
@@ -39,14 +52,18 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
         return found is not null;
     }, cancellationToken);
 
-    public Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
-        => state.CallAsync(() =>
+    public async Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+    {
+        var epoch = await state.CallAsync(() =>
         {
             var found = Find(stream, group) ?? throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
-            found.Epoch++;
+            state.StreamOf(stream).Epochs[group] = found.Epoch + 1;
             found.StartAt(from);
             return found.Epoch;
-        }, cancellationToken);
+        }, cancellationToken).ConfigureAwait(false);
+        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
+        return epoch;
+    }
 
     public Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
         => state.CallAsync<long>(() => state.StreamOf(stream, events).Timers.Count, cancellationToken);
@@ -61,6 +78,14 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events)
                let name = timer.Name.Split(':', 2)
                select new ScheduledEvent(name[0], name[1], timer.DueAt),
         ], cancellationToken);
+    }
+
+    private Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
+    {
+        var epoch = state.Read(() => state.StreamOf(stream).Epochs.GetValueOrDefault(group));
+        var parts = state.Read(() => state.StreamOf(stream).Entries.Select(entry => entry.Key).Distinct().ToList());
+        return Task.WhenAll(parts.Select(
+            key => Marks.AbandonAllAsync(marks, StreamKeys.MarksOf(stream, key, group, epoch - 1, eventId: ""), cancellationToken)));
     }
 
     private StoredGroup? Find(string stream, string group)

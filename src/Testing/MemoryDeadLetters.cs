@@ -4,7 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 namespace AspireRedis.Testing;
 
 /// <inheritdoc cref="IDeadLetters"/>
-internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : IDeadLetters
+internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IMarkStore marks) : IDeadLetters
 {
     public Task<Page<DeadLetter>> ListAsync(
         string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
@@ -37,10 +37,31 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events) : 
     public Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
         => state.CallAsync(() => Requeue(stream, id), cancellationToken);
 
-    public Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => StreamOf(stream).DeadLetters.RemoveAll(dead => dead.Letter.Id == id) > 0, cancellationToken);
+    public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
+    {
+        if (await state.CallAsync(() => Delete(stream, id), cancellationToken).ConfigureAwait(false) is not { } keys)
+        {
+            return false;
+        }
+        await new Marks(marks, keys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
+        return true;
+    }
 
     private StoredStream StreamOf(string stream) => state.StreamOf(stream, events);
+
+    /// <summary>Deletes a dead letter, and returns the keys of its marks; null if it does not exist.</summary>
+    private MarkKeys? Delete(string stream, string id)
+    {
+        var stored = StreamOf(stream);
+        var dead = stored.DeadLetters.Find(dead => dead.Letter.Id == id);
+        if (!stored.DeadLetters.Remove(dead))
+        {
+            return null;
+        }
+        var group = dead.Letter.Group;
+        var epoch = stored.Epochs.GetValueOrDefault(group);
+        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Letter.Fields[StreamFields.EventId]);
+    }
 
     private string? Requeue(string stream, string id)
     {

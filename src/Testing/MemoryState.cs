@@ -37,6 +37,8 @@ internal sealed class MemoryState
 
     public Dictionary<string, (StoredValue Stored, DateTimeOffset? ExpiresAt)> Records { get; } = [];
 
+    public Dictionary<string, (Dictionary<string, StoredValue> Fields, DateTimeOffset? ExpiresAt)> Hashes { get; } = [];
+
     public Dictionary<string, Dictionary<string, double>> Indexes { get; } = [];
 
     /// <summary>Gets the description of the partitions of each record type and stream.</summary>
@@ -81,7 +83,38 @@ internal sealed class MemoryState
     }
 
     public StoredValue ValueOf(string key)
-        => Records.TryGetValue(key, out var record) && !(record.ExpiresAt <= Now) ? record.Stored : StoredValue.Missing;
+    {
+        if (HashField.Parse(key) is { } field)
+        {
+            return FieldsOf(field.Key)?.GetValueOrDefault(field.Name, StoredValue.Missing) ?? StoredValue.Missing;
+        }
+        return Records.TryGetValue(key, out var record) && !(record.ExpiresAt <= Now) ? record.Stored : StoredValue.Missing;
+    }
+
+    public void Set(HashField field, StoredValue value)
+    {
+        if (FieldsOf(field.Key) is null)
+        {
+            Hashes[field.Key] = ([], null);
+        }
+        Hashes[field.Key].Fields[field.Name] = value;
+    }
+
+    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
+    public void Expire(string key, TimeSpan? timeToLive)
+    {
+        if (FieldsOf(key) is { } fields)
+        {
+            Hashes[key] = (fields, Now + timeToLive);
+        }
+    }
+
+    /// <summary>Starts the window for duplicates of an event, as its acknowledgement does in Redis.</summary>
+    public void ExpireMarks(MarkKeys marks, TimeSpan window)
+    {
+        Expire(marks.HomeKey, window);
+        Indexes.GetValueOrDefault(marks.UnfinishedKey)?.Remove(marks.HomeKey);
+    }
 
     public void EnsureLayout(PartitionLayout layout, bool store)
     {
@@ -128,6 +161,9 @@ internal sealed class MemoryState
         cancellationToken.ThrowIfCancellationRequested();
         return Change(change);
     }
+
+    private Dictionary<string, StoredValue>? FieldsOf(string key)
+        => Hashes.TryGetValue(key, out var hash) && !(hash.ExpiresAt <= Now) ? hash.Fields : null;
 
     private void StartDueWork()
     {

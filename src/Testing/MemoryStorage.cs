@@ -47,9 +47,6 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         => ((lease as ScopedLease)?.Lease ?? lease) is MemoryLease own && own.Kind == LeaseKind.Plain && own.State == state
             ? own.Key : null;
 
-    // A commit never acknowledges an event here. That only saves a round trip.
-    public bool Has(RedisDeployment? deployment) => false;
-
     private CommitOutcome Check(Commit commit)
     {
         if (commit.Leases.FirstOrDefault(lease => !lease.IsHeld) is { } lost)
@@ -75,6 +72,12 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         {
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
+                break;
+            case Change.Write write when HashField.Parse(write.Key) is { } field:
+                state.Set(field, write.Stored);
+                break;
+            case Change.Expire expiry:
+                state.Expire(expiry.Key, expiry.TimeToLive);
                 break;
             case Change.Write write:
                 var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;

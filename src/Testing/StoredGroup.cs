@@ -26,6 +26,12 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public bool WasHandled { get; set; }
 
+    /// <summary>Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.</summary>
+    public bool IsRepeated { get; set; } = entry.OnlyFor is not null;
+
+    /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
+    public MarkKeys? Marks { get; set; }
+
     public DateTimeOffset RetryAt { get; set; }
 
     /// <summary>Gets or sets the number of failures of the handler or, after giving up, of the give-up handler.</summary>
@@ -53,7 +59,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public string Name => name;
 
-    public long Epoch { get; set; }
+    public long Epoch => stream.Epochs.GetValueOrDefault(name);
 
     public bool IsPaused { get; set; }
 

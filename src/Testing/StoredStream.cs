@@ -29,6 +29,9 @@ internal sealed class StoredStream(MemoryState state, string name)
 
     public SortedDictionary<string, StoredGroup> Groups { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Gets the epoch of each group that was restarted or deleted.</summary>
+    public Dictionary<string, long> Epochs { get; } = [];
+
     public List<(DeadLetter Letter, StoredEntry Entry)> DeadLetters { get; } = [];
 
     public IEnumerable<string> Busy => Groups.Values.Where(group => group.IsBusy).Select(group => $"the group {group.Name} of {name}");

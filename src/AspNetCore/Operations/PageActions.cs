@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AspNetCore.Operations;
@@ -10,7 +11,7 @@ internal sealed record JobRequest(string Name, string? Argument = null);
 /// <summary>Selects one dead letter by its id or, for the actions that end with <c>-all</c>, by a group and a search.</summary>
 internal sealed record DeadLetterRequest(
     string Stream, string? Id = null, IReadOnlyDictionary<string, string?>? Changes = null, string? Group = null, string? Search = null,
-    string? Cursor = null);
+    string? Cursor = null, bool IsConfirmed = false);
 
 /// <summary>Makes the changes that operators request. Repeating a request is safe, except that it can run a job again.</summary>
 internal sealed class PageActions(IServiceProvider services, OperatorPageOptions options)
@@ -19,7 +20,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
 
     private readonly FieldMask _mask = new(options.HiddenFields);
 
-    private RedisDeadLetters Letters => new(services.GetRequiredService<RedisDeployment>(), services.GetRequiredService<EventTypes>());
+    private RedisDeadLetters Letters => ActivatorUtilities.CreateInstance<RedisDeadLetters>(services);
 
     public async Task<object> ChangeGroupAsync(string action, GroupRequest request, CancellationToken cancellationToken)
     {
@@ -56,7 +57,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
         return (action, request) switch
         {
             ("requeue", { Id: { } id, Group: null, Search: null })
-                => One(await RequeueAsync(stream, id, request.Changes, cancellationToken).ConfigureAwait(false), missing),
+                => One(await RequeueAsync(stream, id, request, cancellationToken).ConfigureAwait(false), missing),
             ("delete", { Id: { } id, Group: null, Search: null, Changes: null })
                 => One(await Letters.DeleteAsync(stream, id, cancellationToken).ConfigureAwait(false), missing),
             ("requeue-all", { Id: null, Changes: null })
@@ -69,10 +70,9 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
 
     private static object One(bool exists, string missing) => exists ? new { Count = 1 } : throw PageProblem.NotFound(missing);
 
-    private async Task<bool> RequeueAsync(
-        string stream, string id, IReadOnlyDictionary<string, string?>? changes, CancellationToken cancellationToken)
+    private async Task<bool> RequeueAsync(string stream, string id, DeadLetterRequest request, CancellationToken cancellationToken)
     {
-        if (changes is null)
+        if (request.Changes is not { } changes)
         {
             return await Letters.RequeueAsync(stream, id, cancellationToken).ConfigureAwait(false) is not null;
         }
@@ -80,9 +80,18 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
         {
             return false;
         }
-        return changes.FirstOrDefault(change => !_mask.MayEdit(change.Key, letter.Fields.GetValueOrDefault(change.Key, ""))
-            || !_mask.MayEdit(change.Key, change.Value ?? "")).Key is { } name
-            ? throw new ArgumentException($"The field '{name}' cannot be edited, because it is hidden or identifies the event.")
-            : await Letters.RequeueAsync(stream, id, changes, cancellationToken).ConfigureAwait(false) is not null;
+        foreach (var (name, value) in changes)
+        {
+            if (!_mask.MayEdit(name, letter.Fields.GetValueOrDefault(name, "")) || !_mask.MayEdit(name, value ?? ""))
+            {
+                throw new ArgumentException($"The field '{name}' cannot be edited, because it is hidden or identifies the event.");
+            }
+        }
+        if (changes.Count > 0 && !request.IsConfirmed && await Letters.HasNamedWriteAsync(stream, id, cancellationToken).ConfigureAwait(false))
+        {
+            throw new PageProblem(StatusCodes.Status409Conflict, "The handler may already have made a named write with the old values. "
+                + "It will not repeat that write, so only the rest of the handler would use your changes.");
+        }
+        return await Letters.RequeueAsync(stream, id, changes, cancellationToken).ConfigureAwait(false) is not null;
     }
 }

@@ -3,7 +3,8 @@ namespace AspireRedis.Coordination;
 /// <summary>A job that runs at the times of a cron expression, on one instance at a time.</summary>
 /// <remarks>
 /// Each attempt creates a new job object in its own service scope. The constructor can request the <see cref="ILease"/> that the instance
-/// holds, for example to pass its fencing token to a database.
+/// holds, for example to pass its fencing token to a database. An occurrence can run again, so each of its writes is either a named write
+/// (<c>context.OnceAsync</c>) or repeatable; see docs/once.md.
 /// </remarks>
 public interface IRecurringJob
 {
@@ -21,4 +22,4 @@ public interface IRecurringJob
 /// <param name="Name">The name of the job.</param>
 /// <param name="Argument">The argument of <see cref="IRecurringJobs.SetAsync"/>; null for the schedule of <c>AddRecurringJob</c>.</param>
 /// <param name="Occurrence">The scheduled time, or the time at which an operator requested the run, in the time zone of the job.</param>
-public sealed record RecurringJobContext(string Name, string? Argument, DateTimeOffset Occurrence);
+public sealed record RecurringJobContext(string Name, string? Argument, DateTimeOffset Occurrence) : AttemptContext;

@@ -5,7 +5,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Adds, shows and controls the recurring jobs of this service. Each change applies to all instances.</summary>
 /// <remarks>
 /// A name and an argument identify a job. The job whose schedule was passed to <c>AddRecurringJob</c> has no argument. All methods throw
-/// the exceptions of <see cref="IRedisStore"/>, for example if Redis is unavailable. Safe for concurrent use.
+/// the exceptions of <see cref="IRedisStore"/>, for example if Redis is unavailable. A handler or job may call them, and the calls then take
+/// effect in each of its attempts. Safe for concurrent use.
 /// </remarks>
 public interface IRecurringJobs
 {

@@ -119,10 +119,11 @@ internal sealed class JobRunner(
             Activity.Current = activity;
             try
             {
+                using var work = store.BeginAttempt(job, id, open).Enter();
                 var scope = ScopedLease.CreateScope(scopes, lease);
                 await using var disposal = scope.ConfigureAwait(false);
                 await ((IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class))
-                    .RunAsync(new(job.Name, state.Argument, open.Occurrence), ending.Token).ConfigureAwait(false);
+                    .RunAsync(new(job.Name, state.Argument, open.Occurrence) { Work = work }, ending.Token).ConfigureAwait(false);
                 return Judge(null);
             }
             catch (Exception e)

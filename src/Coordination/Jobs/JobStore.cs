@@ -10,7 +10,8 @@ namespace AspireRedis.Coordination;
 /// instance reads only the beginning of the last two, so its cost does not depend on the number of jobs.
 /// </remarks>
 internal sealed class JobStore(
-    IRedisStore store, IStorage storage, RecordTypes records, IJobClock clock, IEnumerable<JobDefinition> jobs, ILogger<JobStore> logger)
+    IRedisStore store, IStorage storage, IMarkStore marks, RecordTypes records, IJobClock clock, IEnumerable<JobDefinition> jobs,
+    ILogger<JobStore> logger)
 {
     public const string Due = "due";
     public const string Overdue = "overdue";
@@ -47,8 +48,6 @@ internal sealed class JobStore(
     /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>
     public async Task<string?> DeclareAsync(JobDefinition job, bool isStarting, DateTimeOffset now, CancellationToken cancellationToken)
     {
-        // This is not a step of the caller's handler or request.
-        StepScope.Suppress();
         var stored = await store.GetAsync<RecurringJobDeclaration>(job.Name, cancellationToken).ConfigureAwait(false);
         var isOwn = stored == job.Declaration with { ExpiresAt = stored?.ExpiresAt ?? default };
         if (isStarting || stored is null || stored.ExpiresAt < (isOwn ? now + (IdleInterval * 10) : now))
@@ -69,7 +68,7 @@ internal sealed class JobStore(
     public Task SetAsync(JobDefinition job, string argument, string cron, string timeZone, CancellationToken cancellationToken)
         => CommitAsync(job, RecurringJobState.IdOf(job.Name, argument),
             (_, state, now) => Task.FromResult<RecurringJobState?>(WithSchedule(state, job, argument, cron, timeZone, now)),
-            new() { Step = $"set {job.Name}:{argument} {cron} {timeZone}" }, cancellationToken);
+            null, cancellationToken);
 
     /// <summary>Changes a job if it exists.</summary>
     /// <param name="job">The definition of the job.</param>
@@ -102,6 +101,13 @@ internal sealed class JobStore(
             return !open.IsCancelled;
         }, s_inMemory, cancellationToken);
 
+    /// <summary>Creates the unit of work for one attempt of an occurrence.</summary>
+    public UnitOfWork BeginAttempt(JobDefinition job, string id, OpenOccurrence open)
+        => new(marks, MarksOf(job, id, open.FirstToken!.Value), lifetime: null);
+
+    private static MarkKeys MarksOf(JobDefinition job, string id, long firstToken)
+        => new(HashTag.Default, $"job:{job.Name}", $"{firstToken}:{id}") { Owner = id, Generation = firstToken };
+
     private static RecurringJobState WithSchedule(
         RecurringJobState? state, JobDefinition job, string? argument, string cron, string timeZone, DateTimeOffset now)
     {
@@ -124,13 +130,15 @@ internal sealed class JobStore(
         JobDefinition job, string id, Func<IRedisTransaction, RecurringJobState?, DateTimeOffset, Task<RecurringJobState?>> change,
         TransactionOptions? options, CancellationToken cancellationToken)
     {
+        UnitOfWork.Suppress();
         RecurringJobState? changed = null;
         try
         {
-            var existed = await store.TransactAsync(async tx =>
+            var (existed, ended) = await store.TransactAsync(async tx =>
             {
                 var state = await tx.GetAsync<RecurringJobState>(id).ConfigureAwait(false);
                 var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
+                var firstToken = state?.Open?.FirstToken;
                 // Each run of this function overwrites the variable, so it describes the run that is committed.
                 changed = await change(tx, state, now).ConfigureAwait(false);
                 if (changed is null)
@@ -144,9 +152,13 @@ internal sealed class JobStore(
                 Index(tx, job, All, id, changed is null ? null : DateTimeOffset.UnixEpoch);
                 Index(tx, job, Due, id, changed?.DueAt(now));
                 Index(tx, job, Overdue, id, changed?.AlarmAt(job.Options));
-                return state is not null;
+                return (state is not null, changed?.Open?.FirstToken == firstToken ? null : firstToken);
             }, options, cancellationToken).ConfigureAwait(false);
             Report(job, id, changed);
+            if (ended is not null)
+            {
+                await ReleaseMarksAsync(MarksOf(job, id, ended.Value)).ConfigureAwait(false);
+            }
             return existed;
         }
         catch (CoordinationException e) when (e.Outcome != WriteOutcome.NotApplied)
@@ -154,6 +166,19 @@ internal sealed class JobStore(
             // The change may have been applied, and a retry would then have nothing to report.
             Report(job, id, changed);
             throw;
+        }
+    }
+
+    /// <summary>Lets the marks of an occurrence that has ended expire, and those that a crash has left of earlier ones.</summary>
+    private async Task ReleaseMarksAsync(MarkKeys keys)
+    {
+        try
+        {
+            await Marks.AbandonAllAsync(marks, keys, CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            logger.LogDebug(e, "The marks of the job {Job} stay until its next occurrence has ended.", keys.Owner);
         }
     }
 

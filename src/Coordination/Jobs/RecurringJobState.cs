@@ -100,6 +100,7 @@ internal sealed class RecurringJobState
             return false;
         }
         (Open.Token, Open.StartedAt, Open.RetryAt) = (token, now, null);
+        Open.FirstToken ??= token;
         return true;
     }
 
@@ -183,6 +184,9 @@ internal sealed class OpenOccurrence
 
     /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
     public long Token { get; set; }
+
+    /// <summary>Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.</summary>
+    public long? FirstToken { get; set; }
 
     public DateTimeOffset StartedAt { get; set; }
 

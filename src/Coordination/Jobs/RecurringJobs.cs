@@ -1,5 +1,3 @@
-using System.Runtime.CompilerServices;
-
 namespace AspireRedis.Coordination;
 
 /// <inheritdoc cref="IRecurringJobs"/>
@@ -47,13 +45,12 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
 
     private async Task<bool> ChangeAsync(string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change,
-        CancellationToken cancellationToken, [CallerMemberName] string method = "")
+        CancellationToken cancellationToken)
     {
         var scheduler = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
         var id = RecurringJobState.IdOf(name, argument);
-        // All changes share one function. Without a step, a repeated handler could take one of them for another.
         var exists = scheduler is not null && await store.ChangeAsync(
-            scheduler.Job, id, change, new() { Step = $"{method} {id}" }, cancellationToken).ConfigureAwait(false);
+            scheduler.Job, id, change, null, cancellationToken).ConfigureAwait(false);
         scheduler?.Wake();
         return exists;
     }

@@ -10,6 +10,3 @@ local function is_event(stream, id, event_id)
   -- Consumers use this event id for entries that have none.
   return event_id == stream .. ':' .. id
 end
--- Returns false if the entry contains another event. A durable event's entry survives a failover, so pass '' as its event id to
--- skip the check.
-local function may_acknowledge(stream, id, event_id) return event_id == '' or is_event(stream, id, event_id) ~= false end

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class ConsumerGroup(
     RedisDeployment deployment, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, DurableWriter writer,
-    DefaultDurability defaults, IRateLimiters limiters, TimeProvider clock, ILogger logger) : IConsumer
+    DefaultDurability defaults, IRateLimiters limiters, IMarkStore marks, TimeProvider clock, ILogger logger) : IConsumer
 {
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
@@ -113,6 +113,7 @@ internal sealed class ConsumerGroup(
             {
                 StartAt = _startAt,
                 Fence = fence,
+                Marks = marks,
                 Handlers = handlers,
                 LastTry = lastTry,
                 Limits = limits,

@@ -78,10 +78,10 @@ public class ConsumerGroupOptions
     public Durability? Durability { get; set; }
 
     /// <summary>
-    /// Gets or sets how long Redis remembers each transaction of a handler. Within this time, a retry, a requeued dead letter or another
-    /// event with the same id does not repeat the transaction. Each takes about 150 bytes and its result. Default 7 days, at most a year.
+    /// Gets or sets how long Redis remembers an event's final commit and named writes after the event was acknowledged. A duplicate that
+    /// arrives later counts as a new event. Nothing is forgotten while the event is pending or dead. Default 1 h, at most a year.
     /// </summary>
-    public TimeSpan DeduplicationPeriod { get; set; } = TimeSpan.FromDays(7);
+    public TimeSpan DeduplicationPeriod { get; set; } = Marks.DefaultWindow;
 
     /// <summary>
     /// Gets or sets the number of failed deliveries after which an entry becomes a dead letter. An outage of Redis or its replicas, a

@@ -31,6 +31,7 @@ public interface IConsumerGroups
     Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
+    /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Epoch"/>.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group existed; otherwise, false.</returns>
     Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default);
@@ -51,7 +52,7 @@ public interface IConsumerGroups
 
     /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Epoch"/>, in which the transactions of its handlers take effect again. This includes
+    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take effect again. This includes
     /// the events that they publish. Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the
     /// call fails with an error of Redis, only some partitions may have restarted, so repeat it.
     /// </remarks>

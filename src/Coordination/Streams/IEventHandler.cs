@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
@@ -6,9 +7,9 @@ namespace AspireRedis.Coordination;
 /// <typeparam name="T">The event type.</typeparam>
 /// <remarks>
 /// <para>
-/// An event is delivered again if the handler throws or its process crashes. The handler's transactions and published events still take
-/// effect only once. Everything outside Redis happens at least once, so pass <see cref="EventContext.EventId"/> to other systems as an
-/// idempotency key.
+/// An event is delivered again if the handler throws or its process crashes. Make its changes in the final commit,
+/// <c>context.CommitAsync</c>, which takes effect once; see docs/once.md. Everything outside Redis happens at least once, so pass
+/// <see cref="EventContext.EventId"/> to other systems as an idempotency key.
 /// </para>
 /// <para>
 /// If an event can never be handled, throw a <see cref="PermanentFailureException"/>. If it cannot be handled yet, throw a
@@ -19,13 +20,29 @@ namespace AspireRedis.Coordination;
 public interface IEventHandler<in T>
     where T : class
 {
-    /// <summary>Handles one event. The event is acknowledged when the task succeeds.</summary>
+    /// <summary>Handles one event. The event is acknowledged if the task succeeds, or if the final commit has succeeded.</summary>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
     /// <param name="cancellationToken">
     /// A token that is cancelled when the drain timeout or the handler timeout expires, or another instance takes over the partition.
     /// </param>
     Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken);
+}
+
+/// <summary>Handles events that change only data in Redis. The library runs the handler as the final commit of the event.</summary>
+/// <typeparam name="T">The event type.</typeparam>
+[SuppressMessage("Design", "CA1033", Justification = "Only the library calls the method of the base interface.")]
+public interface ITransactionalHandler<in T> : IEventHandler<T>
+    where T : class
+{
+    /// <summary>Handles one event. Like the function of any transaction, it may run several times and must have no side effects.</summary>
+    /// <param name="message">The event.</param>
+    /// <param name="tx">The transaction. Its changes are committed once for each event.</param>
+    /// <param name="context">The id, the headers and the delivery count of the event.</param>
+    Task HandleAsync(T message, IRedisTransaction tx, EventContext context);
+
+    Task IEventHandler<T>.HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
+        => context.CommitAsync(tx => HandleAsync(message, tx, context), cancellationToken);
 }
 
 /// <summary>Lets an <see cref="IEventHandler{T}"/> react when its group gives up on an event, for example with a refund.</summary>
@@ -35,8 +52,9 @@ public interface IGiveUpHandler<in T>
 {
     /// <summary>Runs after the last delivery has failed, and before the event becomes a dead letter.</summary>
     /// <remarks>
-    /// This method has the same guarantees as the handler, and gets as many attempts. The handler does not see the event again unless an
-    /// operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
+    /// This method follows the same rules as the handler, gets as many attempts, and shares the names of its named writes. Its own final
+    /// commit takes effect once for the event, even if the group gives up again. The handler does not see the event again unless an operator
+    /// requeues the dead letter. The method is not called for an event that cannot be deserialized.
     /// </remarks>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
@@ -47,7 +65,7 @@ public interface IGiveUpHandler<in T>
 
 /// <summary>Describes the delivery of an event. Immutable.</summary>
 /// <param name="EventId">The id of the event, which is the same in every delivery.</param>
-public sealed record EventContext(string EventId)
+public sealed record EventContext(string EventId) : AttemptContext
 {
     /// <summary>Gets the time when the event was published or, for a scheduled event, was due.</summary>
     public DateTimeOffset OccurredAt { get; init; }
@@ -62,8 +80,8 @@ public sealed record EventContext(string EventId)
     public string Group { get; init; } = "";
 
     /// <summary>
-    /// Gets the number of calls of <see cref="IConsumerGroups.RestartAsync"/> before this delivery. Store it with the data that you
-    /// rebuild: start afresh if it is higher than the stored one, and ignore the event if it is lower.
+    /// Gets the number of times that the group was restarted or deleted before this delivery. Store it with the data that you rebuild:
+    /// start afresh if it is higher than the stored one, and ignore the event if it is lower.
     /// </summary>
     public long Epoch { get; init; }
 
@@ -72,4 +90,34 @@ public sealed record EventContext(string EventId)
 
     /// <summary>Gets the id of the entry in <see cref="Stream"/>.</summary>
     public string EntryId { get; init; } = "";
+
+    /// <summary>Runs the final commit: a transaction that also marks the event as handled, even if it changes nothing.</summary>
+    /// <remarks>
+    /// When the call has returned, the event is not retried, even if the handler throws. If the call throws, you may call it again. Every
+    /// run of the function must use the same partition. The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too.
+    /// </remarks>
+    /// <param name="transaction">The function. If it throws, nothing is committed.</param>
+    /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
+    /// <returns>true if this call has committed; false if the event was already handled, so that nothing has changed.</returns>
+    /// <exception cref="PartitionException">An earlier run of the function chose another partition, and did not commit.</exception>
+    /// <exception cref="InvalidOperationException">The delivery has ended, or has already made its final commit.</exception>
+    [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
+    public Task<bool> CommitAsync(
+        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+
+    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    public Task<bool> CommitAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
+        => CommitAsync(transaction, null, cancellationToken);
+
+    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    [OverloadResolutionPriority(1)]
+    public Task<bool> CommitAsync(
+        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        => CommitAsync(UnitOfWork.ToFunction(transaction), options, cancellationToken);
+
+    /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
+    public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
+        => CommitAsync(transaction, null, cancellationToken);
 }

@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Applies each call to all partitions of a stream. The static methods work on one partition.</summary>
-internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes events, DurableWriter writer, DefaultDurability defaults)
-    : IConsumerGroups
+internal sealed class RedisConsumerGroups(
+    RedisDeployment deployment, EventTypes events, DurableWriter writer, DefaultDurability defaults, IMarkStore marks) : IConsumerGroups
 {
     private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
     private static readonly RedisScript s_restart = RedisScript.Load<RedisConsumerGroups>("restart-group", repeatable: true);
@@ -32,8 +32,17 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         => (await InEachPartAsync(stream, group, part => CreateAsync(deployment, part, group, from, cancellationToken), cancellationToken)
             .ConfigureAwait(false)).Contains(true);
 
-    public Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => ChangeAsync(stream, group, "delete", cancellationToken);
+    public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
+    {
+        var exists = await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
+        var epochs = await InEachPartAsync(stream, group, part => EpochAsync(deployment, part, group, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
+        // A later group with this name has a new epoch, so the marks of this one do not apply to it.
+        var next = epochs.Max() + (exists ? 1 : 0);
+        await RunDurablyAsync(s_change, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
+        await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
+        return exists;
+    }
 
     public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
         => await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null
@@ -49,6 +58,7 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         // Check all partitions first, so that one that was trimmed does not leave the others restarted.
         var next = await RunAsync(epoch: 0).ConfigureAwait(false) + 1;
         await RunAsync(next).ConfigureAwait(false);
+        await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
         return next;
 
         async Task<long> RunAsync(long epoch)
@@ -105,8 +115,16 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
     /// <returns>true if the group was created; false if it already exists.</returns>
     public static async Task<bool> CreateAsync(
         RedisDeployment deployment, StreamPart part, string group, StartPosition from, CancellationToken cancellationToken)
-        => (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), [group, "create", "", from.AfterId], cancellationToken)
+        => (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), [group, "create", from.AfterId], cancellationToken)
             .ConfigureAwait(false);
+
+    public static async Task<long> EpochAsync(RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+    {
+        var key = StreamKeys.StateOf(part.Key, group);
+        return (long)await deployment.RunAsync(
+            key, database => database.HashGetAsync(key, "epoch", CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
+    }
 
     private static RedisKey[] KeysOf(StreamPart part, string group) => [part.Key, StreamKeys.StateOf(part.Key, group)];
 
@@ -133,8 +151,17 @@ internal sealed class RedisConsumerGroups(RedisDeployment deployment, EventTypes
         }
     }
 
+    /// <summary>Lets the marks of the events expire that a group has left unfinished, up to an epoch.</summary>
+    private Task<bool[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
+        => InEachPartAsync(stream, group, async part =>
+        {
+            var keys = StreamKeys.MarksOf(stream, part.Key, group, epoch, eventId: "");
+            await Marks.AbandonAllAsync(marks, keys, cancellationToken).ConfigureAwait(false);
+            return true;
+        }, cancellationToken);
+
     private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
-        => (await RunDurablyAsync(s_change, stream, group, [operation], cancellationToken).ConfigureAwait(false)).Contains(1);
+        => (await RunDurablyAsync(s_change, stream, group, [operation, ""], cancellationToken).ConfigureAwait(false)).Contains(1);
 
     /// <summary>Runs a script in each partition, and waits for the replicas, so that a failover does not undo it.</summary>
     private Task<long[]> RunDurablyAsync(

@@ -6,7 +6,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the stream <c>KEY:dead</c> of each partition.</summary>
-internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events) : IDeadLetters
+internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes events, IMarkStore marks) : IDeadLetters
 {
     private const int MaxScanned = 100_000;
 
@@ -72,9 +72,27 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     }
 
     public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId) && await deployment.RunAsync(
+    {
+        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not var (part, entryId))
+        {
+            return false;
+        }
+        var letterMarks = await MarksOfAsync(stream, id, cancellationToken).ConfigureAwait(false);
+        var deleted = await deployment.RunAsync(
             KeyOf(part), database => database.StreamDeleteAsync(KeyOf(part), [entryId]), repeatable: false, cancellationToken)
-            .ConfigureAwait(false) == 1;
+            .ConfigureAwait(false);
+        // If another caller has requeued the letter in the meantime, its event still needs the marks.
+        if (deleted == 1 && letterMarks is not null)
+        {
+            await letterMarks.ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
+        }
+        return deleted == 1;
+    }
+
+    /// <summary>Returns true if the handler may have made a named write for a dead letter's event.</summary>
+    public async Task<bool> HasNamedWriteAsync(string stream, string id, CancellationToken cancellationToken)
+        => await MarksOfAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } found
+            && (await found.PeekAsync(cancellationToken).ConfigureAwait(false)).Phase >= MarkPhase.HasNamedWrite;
 
     /// <summary>Returns null for an entry that the library did not write.</summary>
     public static DeadLetter? Read(StreamPart part, StreamEntry entry)
@@ -96,6 +114,18 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         => part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
 
     private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
+
+    private async Task<Marks?> MarksOfAsync(string stream, string id, CancellationToken cancellationToken)
+    {
+        if (await FindAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } letter)
+        {
+            return null;
+        }
+        var (part, _) = (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false))!.Value;
+        var epoch = await RedisConsumerGroups.EpochAsync(deployment, part, letter.Group, cancellationToken).ConfigureAwait(false);
+        var eventId = letter.Fields.GetValueOrDefault(StreamFields.EventId, $"{part.Key}:{letter.EntryId}");
+        return new Marks(marks, StreamKeys.MarksOf(stream, part.Key, letter.Group, epoch, eventId));
+    }
 
     /// <summary>Returns the partition and the entry id that a dead letter's id consists of; null if the id is invalid.</summary>
     private async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)

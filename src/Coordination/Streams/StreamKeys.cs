@@ -36,6 +36,15 @@ internal static partial class StreamKeys
     /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
     public static string FailureOf(string stream, string group, string entryId) => $"{stream}:failure:{Escape(group)}:{entryId}";
 
+    /// <summary>The keys that remember what a group has written for an event.</summary>
+    /// <param name="name">The name of the stream.</param>
+    /// <param name="stream">The key of the event's partition.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="epoch">The epoch of the group.</param>
+    /// <param name="eventId">The id of the event.</param>
+    public static MarkKeys MarksOf(string name, string stream, string group, long epoch, string eventId)
+        => new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{eventId}") { Owner = "events", Generation = epoch };
+
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";
 

@@ -9,7 +9,8 @@ namespace AspireRedis.Coordination;
 /// its consumers have stopped.
 /// </summary>
 internal sealed class StreamMaintenance(
-    RedisDeployment deployment, EventTypes events, TimeProvider clock, ILogger<StreamMaintenance> logger) : BackgroundService
+    RedisDeployment deployment, EventTypes events, IMarkStore marks, TimeProvider clock, ILogger<StreamMaintenance> logger)
+    : BackgroundService
 {
     private static readonly TimeSpan s_sampleInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_trimInterval = TimeSpan.FromMinutes(1);
@@ -78,11 +79,17 @@ internal sealed class StreamMaintenance(
             logger.LogInformation("Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
                 removed, part.Key, stream.RetentionPeriod);
         }
-        if (stream.DeadLetterRetentionPeriod is { } period
-            && await new StreamTrimmer(deployment).TrimDeadLettersAsync(part.Key, period, stopping).ConfigureAwait(false)
-            is > 0 and var deleted)
+        if (stream.DeadLetterRetentionPeriod is not { } period || part != stream.Parts[0])
         {
-            logger.LogWarning("Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.", deleted, part.Key, period);
+            return;
+        }
+        // XTRIM would leave the marks of these events behind. This call covers all partitions.
+        var batch = await new RedisDeadLetters(deployment, events, marks)
+            .DeleteAllAsync(stream.Name, new() { OlderThan = period }, null, int.MaxValue, stopping).ConfigureAwait(false);
+        if (batch.Count > 0)
+        {
+            logger.LogWarning(
+                "Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.", batch.Count, stream.Name, period);
         }
     }
 }

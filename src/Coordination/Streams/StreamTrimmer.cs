@@ -37,7 +37,7 @@ public sealed class StreamTrimmer(RedisDeployment deployment)
         for (long removed = 0; ;)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var step = (long)await _deployment.EvaluateAsync(s_trim, [stream], [(long)keepFor.TotalMilliseconds, "~"], cancellationToken)
+            var step = (long)await _deployment.EvaluateAsync(s_trim, [stream], [(long)keepFor.TotalMilliseconds], cancellationToken)
                 .ConfigureAwait(false);
             if (step == 0)
             {
@@ -46,10 +46,4 @@ public sealed class StreamTrimmer(RedisDeployment deployment)
             removed += step;
         }
     }
-
-    /// <summary>Removes all dead letters of a partition that are older than a period. Returns their number.</summary>
-    internal async Task<long> TrimDeadLettersAsync(string key, TimeSpan period, CancellationToken cancellationToken = default)
-        // Dead letters are rare, so it could take for ever until they fill a whole block.
-        => (long)await _deployment.EvaluateAsync(
-            s_trim, [StreamKeys.DeadLettersOf(key)], [(long)period.TotalMilliseconds, "="], cancellationToken).ConfigureAwait(false);
 }

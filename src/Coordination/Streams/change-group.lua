@@ -1,10 +1,11 @@
--- KEYS: stream, state of the group. ARGV: group, operation, the channel that wakes consumers, the id after which a new group reads.
+-- KEYS: stream, state of the group. ARGV: group, operation, the id after which a new group reads (create) or the next epoch (delete),
+-- the channel that wakes consumers.
 -- The operations are create, delete, pause and resume. Returns 0 if the group already exists (create) or does not exist (all others).
 --@include find-group
 local operation = ARGV[2]
 if operation == 'create' then
   if info then return 0 end
-  redis.call('XGROUP', 'CREATE', KEYS[1], name, ARGV[4], 'MKSTREAM')
+  redis.call('XGROUP', 'CREATE', KEYS[1], name, ARGV[3], 'MKSTREAM')
   return 1
 end
 -- A group may exist only in other partitions so far. Its pause must apply here too.
@@ -12,9 +13,10 @@ end
 redis.call('HDEL', KEYS[2], 'paused')
 if operation == 'pause' then
   redis.call('HSET', KEYS[2], 'paused', 1)
-elseif operation == 'delete' and info then
-  redis.call('XGROUP', 'DESTROY', KEYS[1], name)
+elseif operation == 'delete' and tonumber(ARGV[3]) > epoch then
+  if info then redis.call('XGROUP', 'DESTROY', KEYS[1], name) end
+  redis.call('HSET', KEYS[2], 'epoch', ARGV[3])
 end
 -- Consumers also poll, so a missing permission only delays them.
-redis.pcall('PUBLISH', ARGV[3], 'state')
+redis.pcall('PUBLISH', ARGV[4], 'state')
 return info and 1 or 0

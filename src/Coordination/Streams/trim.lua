@@ -1,4 +1,4 @@
--- KEYS: stream. ARGV: how long entries are kept, in ms, and '~' or '=' for XTRIM. Removes older entries that every group has handled.
+-- KEYS: stream. ARGV: how long entries are kept, in ms. Removes older entries that every group has handled.
 -- Returns their number.
 --@include entry-ids
 --@include server-ms
@@ -14,5 +14,5 @@ for _, group in ipairs(groups) do
   end
   if id_before(needed, bound) then bound = needed end
 end
--- Removes entries with ids below the bound. With '~', Redis removes only whole blocks, and at most 10,000 entries per call.
-return redis.call('XTRIM', KEYS[1], 'MINID', ARGV[2], bound)
+-- Removes entries with ids below the bound. Redis removes only whole blocks, and at most 10,000 entries per call.
+return redis.call('XTRIM', KEYS[1], 'MINID', '~', bound)

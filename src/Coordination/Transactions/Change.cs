@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// <param name="Key">The key that the change concerns.</param>
 internal abstract record Change(string Key)
 {
-    /// <summary>Replaces or, if the value is null, deletes a key.</summary>
+    /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
     public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key);
 
     /// <summary>Appends an event to a stream. The readers of a partition do not block, so a message must wake them.</summary>
@@ -29,6 +29,6 @@ internal abstract record Change(string Key)
     /// <summary>Sends a channel message.</summary>
     public sealed record Send(ChannelType Channel, byte[] Payload) : Change(Channel.Channel.ToString());
 
-    /// <summary>Acknowledges an event. Unless it is durable, its entry id may belong to another event after a failover.</summary>
-    public sealed record Acknowledge(EventContext Event, bool IsDurable) : Change(Event.Stream);
+    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
+    public sealed record Expire(string Key, TimeSpan? TimeToLive) : Change(Key);
 }

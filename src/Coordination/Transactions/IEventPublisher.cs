@@ -5,7 +5,9 @@ namespace AspireRedis.Coordination;
 /// <summary>Publishes events that do not belong to a change of records.</summary>
 /// <remarks>
 /// Each call is a transaction, with the same guarantees and exceptions; see <see cref="IRedisStore"/>. In particular, a lost reply never
-/// causes a second event. To publish several events atomically, use one transaction. Safe for concurrent use.
+/// causes a second event. To publish several events atomically, use one transaction. In an event handler, a job or an
+/// idempotent request, only a call with <see cref="PublishOptions.IsRepeatable"/> is allowed. Publish in the final commit or in a named write
+/// instead. Safe for concurrent use.
 /// </remarks>
 public interface IEventPublisher
 {
@@ -49,9 +51,12 @@ public sealed class PublishOptions
 
     /// <summary>
     /// Gets or sets the id of the event. The default is null, for a new UUID. Set it if your code may publish the same event twice, because
-    /// a handler's transactions take effect once for each id.
+    /// a handler's final commit and named writes take effect once for each id.
     /// </summary>
     public string? EventId { get; set; }
+
+    /// <inheritdoc cref="TransactionOptions.IsRepeatable"/>
+    public bool IsRepeatable { get; set; }
 }
 
 internal sealed class EventPublisher(IRedisStore store) : IEventPublisher
@@ -59,7 +64,7 @@ internal sealed class EventPublisher(IRedisStore store) : IEventPublisher
     public Task PublishAsync<T>(T message, PublishOptions? options = null, CancellationToken cancellationToken = default)
         where T : class
         => store.WriteAsync(tx => tx.Publish(message, options?.Headers, options?.EventId),
-            options is null ? null : new() { Durability = options.Durability, Step = options.EventId }, cancellationToken);
+            options is null ? null : new() { Durability = options.Durability, IsRepeatable = options.IsRepeatable }, cancellationToken);
 
     public Task ScheduleAsync<T>(T message, TimeSpan delay, string? key = null, CancellationToken cancellationToken = default)
         where T : class

@@ -14,8 +14,8 @@ public interface IRedisStore
     /// other callers wait for its records. If the function throws, nothing is committed, and the caller gets the exception.
     /// </para>
     /// <para>
-    /// In an event handler or an idempotent request, a transaction commits only once. When the work is repeated, it returns its first
-    /// result. This result is stored as JSON.
+    /// In an event handler, a job or an idempotent request, a transaction that changes anything must set
+    /// <see cref="TransactionOptions.IsRepeatable"/>. For changes that must happen once, use the context instead; see docs/once.md.
     /// </para>
     /// </remarks>
     /// <param name="transaction">The function. It must not use its argument after it has returned, or start another transaction.</param>
@@ -24,6 +24,7 @@ public interface IRedisStore
     /// The token to monitor for cancellation requests. If the function has already returned, its changes may still be committed.
     /// </param>
     /// <returns>The result of the run that was committed.</returns>
+    /// <exception cref="InvalidOperationException">The changes should have been declared repeatable. Nothing was committed.</exception>
     /// <exception cref="PartitionException">The function used two partitions. Nothing was committed.</exception>
     /// <exception cref="CoordinationException">
     /// Redis is unavailable or rejected the commit, the time ran out, or a lease was lost. <see cref="CoordinationException.Outcome"/> shows

@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The place where transactions read and commit. Implementations are safe for concurrent use.</summary>
 internal interface IStorage
 {
-    /// <summary>Returns the current value and version of a key.</summary>
+    /// <summary>Returns the current value and version of a key or a <see cref="HashField"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
     /// <summary>Applies all changes of a commit if its reads and leases are still valid. Otherwise, applies none.</summary>
@@ -20,9 +20,6 @@ internal interface IStorage
 
     /// <summary>Returns the key of a lease that a commit can check; null for any other lease.</summary>
     string? KeyOf(ILease lease);
-
-    /// <summary>Returns true if a stream of <paramref name="deployment"/> is in this storage.</summary>
-    bool Has(RedisDeployment? deployment);
 }
 
 /// <summary>The value of a key.</summary>

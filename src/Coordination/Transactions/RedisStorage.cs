@@ -21,13 +21,18 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
     {
-        var text = (byte[]?)await deployment.PrimaryOf(key)
-            .RunAsync(key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+        var field = HashField.Parse(key);
+        key = field?.Key ?? key;
+        var text = (byte[]?)await deployment.PrimaryOf(key).RunAsync(key, GetAsync, repeatable: true, cancellationToken)
             .AsReadAsync().ConfigureAwait(false);
         return text is null ? StoredValue.Missing
             : text.Length >= HeaderLength && text[StoredValue.VersionLength] == ' ' && Ascii.IsValid(text.AsSpan(0, HeaderLength))
                 ? new StoredValue(Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength), text.AsMemory(HeaderLength))
                 : throw new InvalidDataException($"The key '{key}' does not contain a record of this library.");
+
+        Task<RedisValue> GetAsync(IDatabase database) => field is { Name: var name }
+            ? database.HashGetAsync(key, name, CommandFlags.DemandMaster)
+            : database.StringGetAsync(key, CommandFlags.DemandMaster);
     }
 
     public async Task<CommitOutcome> CommitAsync(Commit commit)
@@ -73,8 +78,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public string? KeyOf(ILease lease) => LeaseQueue.QueuedLease.Of(lease, deployment)?.Key;
 
-    public bool Has(RedisDeployment? other) => other == deployment;
-
     private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
     /// <summary>Makes consumers read fewer entries at a time for a week, because Redis cannot limit a read by its size.</summary>
@@ -97,6 +100,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         queued.ForEach(lease => call.Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost"));
         foreach (var (key, version) in commit.Reads)
         {
+            if (HashField.Parse(key) is { } field)
+            {
+                call.Add("unchanged-field", field.Key, field.Name, version);
+                continue;
+            }
             call.Add("unchanged", key, version);
         }
         foreach (var key in checkedKeys.Skip(commit.Reads.Count))
@@ -148,6 +156,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             case Change.Write { Stored.Value: { } value } write:
                 byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
+                if (HashField.Parse(write.Key) is { } field)
+                {
+                    call.Add("HSET", field.Key, field.Name, text);
+                    break;
+                }
                 call.Add("SET", write.Key, write.TimeToLive is { } time ? [text, "PX", Milliseconds(time)] : [text]);
                 break;
             case Change.Write:
@@ -178,9 +191,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             case Change.Send send:
                 call.Add(send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH", null, deployment.ChannelPrefix + send.Key, send.Payload);
                 break;
-            case Change.Acknowledge { Event: var handled } acknowledge:
-                call.Add("acknowledge", handled.Stream, StreamKeys.NameOf(handled.Group, handled.Epoch), handled.EntryId,
-                    acknowledge.IsDurable ? "" : handled.EventId);
+            case Change.Expire { TimeToLive: { } period }:
+                call.Add("PEXPIRE", change.Key, Milliseconds(period));
+                break;
+            case Change.Expire:
+                call.Add("PERSIST", change.Key);
                 break;
             default:
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");

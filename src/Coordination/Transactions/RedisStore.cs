@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
-using System.Text.Json;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -12,8 +11,8 @@ namespace AspireRedis.Coordination;
 /// <see cref="IStorage"/>.
 /// </summary>
 internal sealed class RedisStore(
-    IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, JsonSerializerOptions json,
-    TimeProvider clock, ILogger logger) : IRedisStore
+    IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, TimeProvider clock,
+    ILogger logger) : IRedisStore, IMarkStore
 {
     private const int MaxPage = 1000;
 
@@ -33,8 +32,6 @@ internal sealed class RedisStore(
 
     public ChannelTypes Channels => channels;
 
-    public JsonSerializerOptions Json => json;
-
     public TimeProvider Clock => clock;
 
     public TransactionQueue Queue { get; } = new(storage, leases);
@@ -44,23 +41,35 @@ internal sealed class RedisStore(
     public Task<TResult> TransactAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => Start(transaction, transaction, options, cancellationToken);
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        var call = new TransactionCall<TResult>(this, transaction, options ?? s_defaults) { Work = UnitOfWork.Current };
+        return Start(call, options, cancellationToken);
+    }
 
     public Task TransactAsync(
         Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => Start<object?>(transaction, async tx =>
-        {
-            await transaction(tx).ConfigureAwait(false);
-            return null;
-        }, options, cancellationToken);
+        => TransactAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
 
     public Task WriteAsync(
         Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => Start(transaction, tx =>
-        {
-            transaction(tx);
-            return Task.FromResult<object?>(null);
-        }, options, cancellationToken);
+        => TransactAsync(UnitOfWork.ToFunction(transaction), options, cancellationToken);
+
+    Task<T> IMarkStore.TransactAsync<T>(
+        UnitOfWork? work, Func<IRawTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+    {
+        var call = new TransactionCall<T>(this, function, options ?? s_defaults) { Work = work, UsesMarks = true };
+        return Start(call, options, cancellationToken);
+    }
+
+    async Task<ReadOnlyMemory<byte>?> IMarkStore.PeekAsync(string key, CancellationToken cancellationToken)
+        => (await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false)).Value;
+
+    async Task<string[]> IMarkStore.ListUpToAsync(string key, double maxScore, CancellationToken cancellationToken)
+    {
+        var entries = await storage.ListAsync(key, null, 100, descending: false, cancellationToken).ConfigureAwait(false);
+        return [.. entries.Where(entry => entry.Score <= maxScore).Select(entry => entry.Id)];
+    }
 
     public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
@@ -97,20 +106,15 @@ internal sealed class RedisStore(
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
         => storage.DefaultDurabilityAsync(cancellationToken);
 
-    private Task<T> Start<T>(
-        Delegate transaction, Func<IRedisTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+    private static Task<T> Start<T>(TransactionCall<T> call, TransactionOptions? options, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(transaction);
         options?.Validate();
         if (TransactionCall.IsInsideFunction)
         {
             throw new InvalidOperationException("A transaction's function may run again, so it cannot start another transaction or use "
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
         }
-        var call = new TransactionCall<T>(this, function, transaction, options ?? s_defaults);
-        var running = RunAsync(call, cancellationToken);
-        call.ReturnedTask = running;
-        return running;
+        return RunAsync(call, cancellationToken);
     }
 
     private static async Task<T> RunAsync<T>(TransactionCall<T> call, CancellationToken cancellationToken)
@@ -147,8 +151,7 @@ internal sealed class RedisStore(
         {
             return value;
         }
-        // The removal is not a step of the caller's handler or request.
-        StepScope.Suppress();
+        UnitOfWork.Suppress();
         try
         {
             return await TransactAsync(async tx =>

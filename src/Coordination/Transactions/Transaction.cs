@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>One run of a transaction's function: what it has read, and what it wants to change.</summary>
 /// <remarks>Reads wait until it is this run's turn in a <see cref="Commit"/>. Changes only collect here.</remarks>
-internal sealed class Transaction(RedisStore store, TransactionCall call) : IRedisTransaction
+internal sealed class Transaction(RedisStore store, TransactionCall call) : IRawTransaction
 {
     private readonly Lock _lock = new();
     private readonly TaskCompletionSource<Commit> _turn = new();
@@ -17,11 +17,9 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     private string? _firstKey;
     private bool _isClosed;
 
-    /// <summary>Gets the hash tag of all keys; null before the first key.</summary>
     public string? Partition { get; private set; }
 
-    /// <summary>Gets the key that stores the result if the transaction is a step of a <see cref="StepScope"/>; otherwise, null.</summary>
-    public string? StepKey { get; private set; }
+    public string? AllowedPartition { get; set; }
 
     public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
 
@@ -47,7 +45,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         var key = type.KeyOf(id);
         lock (_lock)
         {
-            Enter(key, subject: key);
+            Enter(key);
             Records.Add(key);
         }
         var value = await ReadAsync(key).ConfigureAwait(false);
@@ -85,7 +83,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Name, type.Stream.Layout);
+        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
     }
 
     public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
@@ -107,7 +105,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
         var type = store.Events.Of(typeof(T));
-        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), $"{type.Name}:{key}", type.Stream.Layout);
+        Add(new Change.Unschedule(type.PartOf(key).Key, $"{type.Name}:{key}"), type.Stream.Layout);
     }
 
     public void Send<T>(T message)
@@ -120,7 +118,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         lock (_lock)
         {
             // Every node of a cluster can send to a channel that is not sharded.
-            Enter(type.IsSharded ? type.Channel.ToString() : null, subject: null);
+            Enter(type.IsSharded ? type.Channel.ToString() : null);
             Changes.Add(new Change.Send(type, payload));
         }
     }
@@ -134,17 +132,33 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         where T : class
         => ChangeIndex<T>(index, id, null);
 
-    /// <summary>Binds the transaction to the partition of a key.</summary>
-    /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
-    public void Use(string key, string? subject = null)
+    public void Use(string key)
     {
         lock (_lock)
         {
-            Enter(key, subject);
+            Enter(key);
         }
     }
 
-    /// <summary>Returns the value of any key in the transaction's partition; null if it does not exist.</summary>
+    public void ShareCommit(string key) => call.Enqueue(key);
+
+    public void Prefetch(string key)
+    {
+        lock (_lock)
+        {
+            if (_commit is null)
+            {
+                _wanted.Add(key);
+                return;
+            }
+            _ = _commit.FetchAsync(key);
+        }
+    }
+
+    public void Expire(string key, TimeSpan? timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
+
+    public void Index(string key, string member, double? score) => Add(new Change.Index(key, member, score), layout: null);
+
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key)
     {
         lock (_lock)
@@ -166,13 +180,12 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         return stored.Value;
     }
 
-    /// <summary>Replaces or, if the value is null, deletes any key in the transaction's partition.</summary>
     public void Write(string key, byte[]? value, TimeSpan? timeToLive)
     {
         var version = Random.Shared.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
         lock (_lock)
         {
-            Enter(key, subject: null);
+            Enter(key);
             Writes[key] = new Change.Write(key, value is null ? StoredValue.Missing : new(version, value), timeToLive);
         }
     }
@@ -206,7 +219,6 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
 
     public void GiveTurn() => _turn.TrySetResult(_commit!);
 
-    /// <summary>Forgets all changes, but not the reads, because the function's result or exception may depend on them.</summary>
     public void DiscardChanges()
     {
         lock (_lock)
@@ -224,6 +236,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         lock (_lock)
         {
             _isClosed = true;
+            _wanted.Clear();
         }
         _turn.TrySetCanceled();
     }
@@ -260,7 +273,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
         // Each event gets a new id. Otherwise, handlers would take a later timer with the same key for a duplicate.
         var (part, eventId) = (type.PartOf(partitionKey), NewId());
         var fields = Encode(type, part, message, eventId, dueAt, headers);
-        Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Name, type.Stream.Layout);
+        Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Stream.Layout);
     }
 
     private RedisValue[] Encode(
@@ -287,35 +300,35 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
     private void ChangeIndex<T>(string index, string id, double? score)
     {
         var type = store.Records.Of<T>();
-        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.KeyOf(id), type.Layout);
+        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Layout);
     }
 
     private void WriteRecord(RecordType type, string key, byte[]? value, TimeSpan? timeToLive)
     {
         lock (_lock)
         {
-            // The id of a new record may be random, so only its type identifies the step.
-            Enter(key, subject: value is null ? key : type.Name);
             Write(key, value, timeToLive);
             Records.Add(key);
             Layouts.Add(type.Layout);
         }
     }
 
-    private void Add(Change change, string subject, PartitionLayout layout)
+    private void Add(Change change, PartitionLayout? layout)
     {
         lock (_lock)
         {
-            Enter(change.Key, subject);
+            Enter(change.Key);
             Changes.Add(change);
-            Layouts.Add(layout);
+            if (layout is not null)
+            {
+                Layouts.Add(layout);
+            }
         }
     }
 
     /// <summary>Checks that the transaction may use a key.</summary>
     /// <param name="key">The key; null for an operation that fits every partition.</param>
-    /// <param name="subject">The text that identifies the transaction as a step, if this is its first operation.</param>
-    private void Enter(string? key, string? subject)
+    private void Enter(string? key)
     {
         ThrowIfClosed();
         if (key is null)
@@ -331,21 +344,9 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRed
             throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Give their "
                 + "types the same Partitions and partition key, or use two transactions.");
         }
-        if (subject is not null && StepKey is null && (StepKey = call.StepKeyOf(subject, Partition)) is not null)
+        if (AllowedPartition is not null && Partition != AllowedPartition)
         {
-            Prefetch(StepKey);
-        }
-    }
-
-    private void Prefetch(string key)
-    {
-        if (_commit is null)
-        {
-            _wanted.Add(key);
-        }
-        else
-        {
-            _ = _commit.FetchAsync(key);
+            throw new OperationCanceledException("This run of the function is discarded. It runs again when its partition is recorded.");
         }
     }
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using AspireRedis.Coordination.Diagnostics;
-using AspireRedis.Coordination.Streams.Consuming;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -8,9 +7,8 @@ namespace AspireRedis.Coordination;
 /// <summary>One call of <c>TransactAsync</c>, which may run its function several times. Safe for concurrent use.</summary>
 /// <remarks>The caller starts the first run. A <see cref="TransactionQueue"/> then completes it, and starts further runs.</remarks>
 /// <param name="store">The store.</param>
-/// <param name="site">The caller's own function, which identifies the call as a <see cref="Step"/>.</param>
 /// <param name="options">The options.</param>
-internal abstract class TransactionCall(RedisStore store, Delegate site, TransactionOptions options)
+internal abstract class TransactionCall(RedisStore store, TransactionOptions options)
 {
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
@@ -24,7 +22,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
     private Activity? _span;
     private LeaseTelemetry.Wait? _wait;
     private string? _awaitedLock;
-    private Step? _step;
     private Run? _run;
     private bool _isEnqueued;
     private bool _isCommitting;
@@ -43,18 +40,17 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
 
     public bool HasEnded => Volatile.Read(ref _hasEnded);
 
-    /// <summary>Gets a value indicating whether an event handler has made the call. A full Redis accepts such calls.</summary>
-    public bool IsOfHandler => Steps is Delivery;
+    /// <summary>Gets the attempt of the handler, job or request that has made the call; null if there is none.</summary>
+    public UnitOfWork? Work { get; init; }
+
+    /// <summary>Gets a value indicating whether the call is a named write or a final commit, or changes only their marks.</summary>
+    public bool UsesMarks { get; init; }
+
+    /// <summary>Gets a value indicating whether a full Redis accepts the call: that of an event handler, or one that frees marks.</summary>
+    public bool IsOfHandler => Work?.MayExceedMemory ?? UsesMarks;
 
     /// <summary>Gets the number of times that the function has started.</summary>
     public int Runs { get; private set; }
-
-    /// <summary>Gets or sets the task that <c>TransactAsync</c> has returned.</summary>
-    public Task? ReturnedTask { get; set; }
-
-    protected RedisStore Store => store;
-
-    protected StepScope? Steps { get; } = StepScope.Current;
 
     /// <summary>Runs the function until it has committed.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
@@ -62,8 +58,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         cancellationToken.ThrowIfCancellationRequested();
         (_context, _span) = (ExecutionContext.Capture(), Activity.Current);
         var lockNames = Locks.Length == 0 ? null : string.Join(' ', Locks);
-        // Steps are numbered here or at the start of the function, so that concurrent calls get the same numbers in each repetition.
-        _step = (options.Step ?? lockNames) is { } name ? Steps?.NextStep(name, options.Step is null ? site.Method : null) : null;
         if (lockNames is null)
         {
             _ = StartAsync(null);
@@ -95,10 +89,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
             store.Queue.Add(this, key is null ? null : RecordType.LockOf(key));
         }
     }
-
-    /// <summary>Returns the first key that may store this call's result; null if the call is not a step.</summary>
-    public string? StepKeyOf(string subject, string partition)
-        => Steps?.KeyOf((_step ??= Steps.NextStep(subject, site.Method)).Subject, _step.FirstSlot, partition);
 
     /// <summary>Starts work with the caller's ambient data, so that its spans belong to the caller's trace.</summary>
     public Task InContextAsync(Func<Task> workAsync)
@@ -173,10 +163,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
     /// <summary>Returns the result or the exception of the committed run to the caller.</summary>
     public void Complete()
     {
-        if (Steps is Delivery delivery && _run!.Transaction.Changes is [.., Change.Acknowledge])
-        {
-            delivery.IsAcknowledged = true;
-        }
         _run!.Transaction.EndSpans(isSent: true);
         End(_run.Error);
     }
@@ -209,12 +195,6 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
 
     /// <summary>Runs the function, and keeps its result.</summary>
     protected abstract Task InvokeAsync(Transaction transaction);
-
-    /// <summary>Converts the kept result to bytes.</summary>
-    protected abstract ValueTask<byte[]> SaveAsync();
-
-    /// <summary>Replaces the kept result with a stored one.</summary>
-    protected abstract void Load(ReadOnlySpan<byte> saved);
 
     private void TimeOut() => End(
         _awaitedLock is { } name
@@ -316,7 +296,7 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
     {
         foreach (var name in Locks)
         {
-            transaction.Use(HashTag.OrDefault(name), subject: name);
+            transaction.Use(HashTag.OrDefault(name));
         }
         foreach (var lease in options.Leases)
         {
@@ -336,22 +316,9 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         {
             throw new InvalidOperationException($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }
-        if (transaction is { HasChanges: true, StepKey: null })
+        if (transaction.HasChanges && Work is not null)
         {
-            // The transaction only sends channel messages.
-            transaction.Use(transaction.Partition ?? HashTag.Default, subject: "channels");
-        }
-        var (stepKey, slot) = (transaction.StepKey, _step?.FirstSlot ?? 0);
-        while (stepKey is not null && await transaction.ReadAsync(stepKey).ConfigureAwait(false) is { } saved)
-        {
-            if (_step!.IsIn(saved.Span))
-            {
-                transaction.DiscardChanges();
-                run.Error = null;
-                Load(saved.Span[_step.Label.Length..]);
-                return;
-            }
-            stepKey = Steps!.KeyOf(_step.Subject, ++slot, transaction.Partition!);
+            Join(Work, transaction);
         }
         foreach (var lease in options.Leases)
         {
@@ -365,29 +332,20 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
         {
             await store.Storage.EnsureAsync(layout, store: true, CancellationToken.None).ConfigureAwait(false);
         }
-        if (transaction.HasChanges && stepKey is not null)
-        {
-            transaction.Write(stepKey, [.. _step!.Label, .. await SaveAsync().ConfigureAwait(false)], Steps!.RetentionPeriod);
-            JoinDelivery(transaction);
-        }
     }
 
-    /// <summary>Ties a transaction in an event's partition to the delivery of that event.</summary>
-    private void JoinDelivery(Transaction transaction)
+    /// <summary>Applies the rules of a handler, job or request to a transaction that has changes.</summary>
+    private void Join(UnitOfWork work, Transaction transaction)
     {
-        if (Steps is not Delivery delivery || !store.Storage.Has(delivery.Deployment)
-            || HashTag.Of(delivery.Context.Stream) != transaction.Partition)
+        if (!UsesMarks && !options.IsRepeatable)
         {
-            return;
+            throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
+        work.MayHaveWritten = true;
         // Otherwise, an instance that has lost its partition could commit an earlier event after a later one.
-        if (delivery.Fence is { } fence)
+        if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == transaction.Partition)
         {
-            transaction.Leases.Add(fence.Lease);
-        }
-        if (delivery.TryAcknowledgeWith(ReturnedTask))
-        {
-            transaction.Changes.Add(new Change.Acknowledge(delivery.Context, delivery.IsDurable));
+            transaction.Leases.Add(fence);
         }
     }
 
@@ -401,15 +359,10 @@ internal abstract class TransactionCall(RedisStore store, Delegate site, Transac
 }
 
 /// <inheritdoc/>
-internal sealed class TransactionCall<T>(
-    RedisStore store, Func<IRedisTransaction, Task<T>> function, Delegate site, TransactionOptions options)
-    : TransactionCall(store, site, options)
+internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
+    : TransactionCall(store, options)
 {
     public T Result { get; private set; } = default!;
 
     protected override async Task InvokeAsync(Transaction transaction) => Result = await function(transaction).ConfigureAwait(false);
-
-    protected override ValueTask<byte[]> SaveAsync() => Result is null ? new([]) : Steps!.SaveAsync(Result, Store.Json);
-
-    protected override void Load(ReadOnlySpan<byte> saved) => Result = saved.IsEmpty ? default! : Steps!.Load<T>(saved, Store.Json);
 }

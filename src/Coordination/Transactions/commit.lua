@@ -25,7 +25,7 @@ if last then
   end
 end
 
-local types = { XADD = 'stream', XACK = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
+local types = { XADD = 'stream', ZADD = 'zset', ZREM = 'zset', HSET = 'hash', HDEL = 'hash' }
 local failed, writes, messages, wake_ups, typed = {}, {}, {}, {}, {}
 
 local function check_permission(command)
@@ -51,6 +51,8 @@ while at <= #ARGV do
   at, number = from + ARGV[at + 2], number + 1
   if name == 'unchanged' then
     if redis.call('GETRANGE', key, 0, 15) ~= ARGV[from] then failed[#failed + 1] = number end
+  elseif name == 'unchanged-field' then
+    if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
   elseif name == 'free' then
     if redis.call('EXISTS', key) == 1 then failed[#failed + 1] = number end
   elseif name == 'holds' then
@@ -71,9 +73,6 @@ while at <= #ARGV do
     wake_ups['entries ' .. ARGV[from]] = { ARGV[from], 'entries' }
   elseif name == 'timer' then
     plan({ 'HSET', key, ARGV[from], cmsgpack.pack({ unpack(ARGV, from + 1, at - 1) }) })
-  elseif name == 'acknowledge' then
-    --@include event-entry
-    if may_acknowledge(key, ARGV[from + 1], ARGV[from + 2]) then plan({ 'XACK', key, ARGV[from], ARGV[from + 1] }) end
   elseif key then
     plan({ name, key, unpack(ARGV, from, at - 1) })
   else

@@ -52,6 +52,7 @@ async function send(path, options) {
     return send(path, options);
   }
   const problem = await response.json().catch(() => ({}));
-  throw new Error(response.status === 401 ? "You are not signed in. Reload the page."
-    : problem.detail ?? `The service answers with status ${response.status}.`);
+  const message = response.status === 401 ? "You are not signed in. Reload the page."
+    : problem.detail ?? `The service answers with status ${response.status}.`;
+  throw Object.assign(new Error(message), { status: response.status });
 }

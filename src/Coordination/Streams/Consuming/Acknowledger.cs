@@ -69,14 +69,10 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             await VerifyAsync(batch, commands, giveUp).ConfigureAwait(false);
             // A producer can append a lost event again, and it can get the same entry id. No handler has seen that entry, so it must stay
             // pending until it is claimed.
-            var ids = batch.Where(e => !e.WasLost && ReferenceEquals(e.VerifiedBy, commands)).Select(e => (RedisValue)e.Id).ToArray();
-            if (ids.Length > 0)
+            var verified = batch.FindAll(e => !e.WasLost && ReferenceEquals(e.VerifiedBy, commands));
+            if (verified.Count > 0)
             {
-                Task acknowledging = group.Fence is null && !group.Options.DeleteHandled
-                    ? commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, ids)
-                    : group.EvaluateAsync(commands, group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge,
-                        [group.Name, .. ids]);
-                await acknowledging.WaitAsync(giveUp).ConfigureAwait(false);
+                await AcknowledgeAsync(verified, commands).WaitAsync(giveUp).ConfigureAwait(false);
             }
             group.Clear(Work);
             return true;
@@ -95,6 +91,20 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             await GroupConnections.DiscardAsync(commands, e).ConfigureAwait(false);
             return false;
         }
+    }
+
+    /// <summary>Acknowledges entries, and lets their marks expire from the same moment.</summary>
+    private Task AcknowledgeAsync(List<InFlightEntry> entries, DedicatedConnection commands)
+    {
+        var ids = entries.ConvertAll(entry => (RedisValue)entry.Id);
+        var marks = entries.Select(entry => entry.Marks).OfType<MarkKeys>().ToList();
+        if (marks.Count == 0 && group.Fence is null && !group.Options.DeleteHandled)
+        {
+            return commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, [.. ids]);
+        }
+        RedisKey[] keys = marks.Count == 0 ? [] : [marks[0].UnfinishedKey, .. marks.Select(mark => mark.HomeKey)];
+        var script = group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge;
+        return group.EvaluateAsync(commands, script, [group.Name, .. ids, (long)group.Options.DeduplicationPeriod.TotalMilliseconds], keys);
     }
 
     /// <summary>Verifies entries before they are acknowledged, unless they were read through this connection.</summary>

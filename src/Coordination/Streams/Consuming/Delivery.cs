@@ -1,54 +1,81 @@
+using Microsoft.Extensions.Logging;
+
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>One call of a handler. The handler's transactions are its steps, so each of them takes effect once.</summary>
-/// <param name="streamName">The name of the event's stream.</param>
-/// <param name="value">The event.</param>
-/// <param name="context">The context for the handler.</param>
-/// <param name="options">The options of the group.</param>
-internal sealed class Delivery(string streamName, object value, EventContext context, ConsumerGroupOptions options)
-    : StepScope(context.Group, options.DeduplicationPeriod)
+/// <summary>One call of a handler.</summary>
+/// <remarks>
+/// No commit acknowledges the event. The entry stays pending until the commit is durable, so a failover cannot let a later event with the
+/// same ordering key overtake it. The marks do not expire before the acknowledgement.
+/// </remarks>
+internal sealed class Delivery : UnitOfWork
 {
-    private volatile Task? _handlerTask;
+    private readonly ConsumerGroupOptions _options;
+    private readonly ILogger _logger;
 
-    public object Event => value;
+    public Delivery(IMarkStore store, string streamName, EventContext context, ConsumerGroupOptions options, ILogger logger)
+        : base(store, StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, context.EventId), lifetime: null)
+    {
+        _options = options;
+        _logger = logger;
+        Context = context with { Work = this };
+    }
 
-    public EventContext Context => context;
+    public EventContext Context { get; }
 
-    /// <summary>Gets the deployment that has the stream.</summary>
-    public RedisDeployment? Deployment { get; init; }
-
-    /// <summary>Gets the fence of the event's partition; null if several instances read the stream.</summary>
-    public PartitionFence? Fence { get; init; }
-
-    /// <summary>Gets or sets a value indicating whether the replicas have the event, so that its entry id cannot be reused.</summary>
-    public bool IsDurable { get; set; }
+    /// <summary>Gets the event; null if no handler is called.</summary>
+    public object? Event { get; init; }
 
     /// <summary>Gets a value indicating whether this is a call of an <see cref="IGiveUpHandler{T}"/>.</summary>
     public bool IsGivingUp { get; init; }
 
-    /// <summary>Gets or sets the task that the handler has returned.</summary>
-    public Task? HandlerTask
+    /// <summary>Gets a value indicating whether an earlier delivery may have left marks: in a retry, a takeover or a requeue.</summary>
+    public bool IsRepeated { get; init; }
+
+    public override bool MayExceedMemory => true;
+
+    public override string Remedy => "An event can be delivered again, so each write of its handler must say whether it repeats. Use "
+        + "context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write that happens once. Set "
+        + "IsRepeatable in the options if it may happen in each attempt.";
+
+    // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
+    protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;
+
+    /// <summary>Calls the handler, unless an earlier delivery has finished the event. Then prepares the acknowledgement.</summary>
+    public async Task RunAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
     {
-        get => _handlerTask;
-        set => _handlerTask = value;
+        if (IsRepeated && !IsGivingUp && await TryResumeAsync(cancellationToken).ConfigureAwait(false))
+        {
+            return;
+        }
+        try
+        {
+            await handlerAsync(this, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (HasCommitted)
+        {
+            _logger.LogWarning(e, "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
+                Context.Group, Context.EntryId, Context.Stream);
+        }
+        if (!HasCommitted)
+        {
+            // A handler may return normally when it is cancelled, and leave its work unfinished.
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+        if (MayHaveMarks && !IsClosedAtHome && !IsGivingUp)
+        {
+            await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
+        }
     }
 
-    /// <summary>Gets a value indicating whether a transaction has tried to acknowledge the event.</summary>
-    public bool MayBeAcknowledged { get; private set; }
-
-    /// <summary>Gets or sets a value indicating whether a transaction has acknowledged the event.</summary>
-    public bool IsAcknowledged { get; set; }
-
-    protected override string Identity => $"{streamName}\n{context.EventId}\n{IsGivingUp}\n{context.Epoch}";
-
-    /// <summary>
-    /// Returns true if a transaction in the event's partition may also acknowledge the event. This is safe only if the handler has returned
-    /// the transaction's own task. Otherwise, a crash could lose the work that follows the transaction.
-    /// </summary>
-    public bool TryAcknowledgeWith(Task? transaction)
+    /// <summary>Returns true if an earlier delivery has finished the event, so that only the acknowledgement is missing.</summary>
+    /// <remarks>Call it before giving up too, because the last delivery may have committed although it failed.</remarks>
+    public async Task<bool> TryResumeAsync(CancellationToken cancellationToken)
     {
-        var isLastStep = transaction is not null && transaction == HandlerTask && !IsGivingUp && !options.DeleteHandled;
-        MayBeAcknowledged |= isLastStep;
-        return isLastStep;
+        if (await FindCommitAsync(cancellationToken).ConfigureAwait(false) is null)
+        {
+            return false;
+        }
+        await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
+        return true;
     }
 }

@@ -14,17 +14,7 @@ internal static class DeliveryRules
     public static Task CallAsync(this ConsumerGroupOptions options, Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery,
         TimeProvider clock, Action<TimeoutException>? onOverdue, CancellationToken drained)
     {
-        return options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : CallWithAsync(drained);
-
-        async Task CallWithAsync(CancellationToken token)
-        {
-            await handlerAsync(delivery, token).ConfigureAwait(false);
-            if (!delivery.IsAcknowledged)
-            {
-                // A handler may return normally when it is cancelled, and leave its work unfinished.
-                token.ThrowIfCancellationRequested();
-            }
-        }
+        return options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : delivery.RunAsync(handlerAsync, drained);
 
         async Task CallWithinAsync(TimeSpan limit)
         {
@@ -33,7 +23,7 @@ internal static class DeliveryRules
             using var reporting = timeout.Token.Register(() => onOverdue?.Invoke(Overdue(null)));
             try
             {
-                await CallWithAsync(either.Token).ConfigureAwait(false);
+                await delivery.RunAsync(handlerAsync, either.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
             {

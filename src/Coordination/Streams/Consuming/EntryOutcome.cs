@@ -6,9 +6,6 @@ internal enum EntryOutcome
     /// <summary>The handler succeeded. The consumer group must acknowledge the entry.</summary>
     Handled,
 
-    /// <summary>The handler succeeded, and its transaction has acknowledged the entry.</summary>
-    Acknowledged,
-
     /// <summary>
     /// The entry is not meant for this group, or a failover has lost the event. No handler was called.
     /// </summary>

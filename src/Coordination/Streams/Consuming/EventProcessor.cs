@@ -112,7 +112,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
 
     private static string Name(EntryOutcome outcome) => outcome switch
     {
-        EntryOutcome.Handled or EntryOutcome.Acknowledged => "handled",
+        EntryOutcome.Handled => "handled",
         EntryOutcome.Skipped => "skipped",
         EntryOutcome.Cancelled => "cancelled",
         EntryOutcome.DeadLettered => "dead_lettered",
@@ -130,7 +130,6 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private async ValueTask<EntryOutcome> HandleAsync(
         InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
     {
-        Delivery? delivery = null;
         var isPreparing = false;
         try
         {
@@ -150,7 +149,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                 var (reason, cause) = entry.GivenUp ?? ($"not handled in {entry.Count.Deliveries} deliveries", null);
                 return await GiveUpAsync(entry, reason, cause, drained).ConfigureAwait(false);
             }
-            delivery = DeliveryOf(entry, route);
+            var delivery = DeliveryOf(entry, route);
             if (entry.KeyFailure is { } failure)
             {
                 throw new InvalidOperationException($"The ordering key could not be determined: {failure.Message}", failure);
@@ -159,8 +158,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             isPreparing = true;
             using var permit = group.Limits is { } limits ? await limits.AcquireAsync(stopping).ConfigureAwait(false) : null;
             var durability = await confirmer.DurabilityAsync(drained).ConfigureAwait(false);
-            delivery.IsDurable = durability != Durability.Memory;
-            if (delivery.IsDurable && !await confirmer.ConfirmAsync(entry, durability, drained).ConfigureAwait(false))
+            if (durability != Durability.Memory && !await confirmer.ConfirmAsync(entry, durability, drained).ConfigureAwait(false))
             {
                 // This makes the acknowledger check the entry again and report the loss.
                 (entry.VerifiedBy, entry.WasLost) = (null, true);
@@ -179,7 +177,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             }
             isPreparing = false;
             await CallAsync(route.HandleAsync, delivery, drained).ConfigureAwait(false);
-            return delivery.IsAcknowledged ? EntryOutcome.Acknowledged : EntryOutcome.Handled;
+            return Handled(entry, delivery);
         }
         catch (Exception e) when (isPreparing)
         {
@@ -192,7 +190,6 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         catch (Exception e)
         {
             entry.Failure = e;
-            entry.MayBeAcknowledged |= delivery is { MayBeAcknowledged: true };
             var decision = Decide(entry, e, drained);
             if (!decision.BlamesEvent)
             {
@@ -223,7 +220,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
                 return EntryOutcome.Interrupted;
             }
             await CallAsync(route.HandleAsync, delivery, drained).ConfigureAwait(false);
-            return delivery.IsAcknowledged ? EntryOutcome.Acknowledged : EntryOutcome.Handled;
+            return Handled(entry, delivery);
         }
         finally
         {
@@ -231,6 +228,12 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             await TrySetCountAsync(entry, entry.Count).ConfigureAwait(false);
             group.LastTry.Release();
         }
+    }
+
+    private static EntryOutcome Handled(InFlightEntry entry, Delivery delivery)
+    {
+        entry.Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null;
+        return EntryOutcome.Handled;
     }
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
@@ -258,30 +261,47 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         return EntryOutcome.Interrupted;
     }
 
+    private EventContext ContextOf(InFlightEntry entry) => new((string)entry.EventIdIn(group.Stream)!)
+    {
+        DeliveryCount = entry.Count.Deliveries,
+        Group = group.Options.Group,
+        Epoch = group.Epoch,
+        Stream = group.Stream,
+        EntryId = entry.Id,
+    };
+
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event.</exception>
     private Delivery DeliveryOf(InFlightEntry entry, EventRoute route)
     {
-        var context = new EventContext((string)entry.EventIdIn(group.Stream)!)
+        var context = ContextOf(entry) with
         {
             OccurredAt = StreamFields.OccurredAtOf(entry.Id, entry.Fields),
-            DeliveryCount = entry.Count.Deliveries,
             Headers = StreamFields.HeadersOf(entry.Fields),
-            Group = group.Options.Group,
-            Epoch = group.Epoch,
-            Stream = group.Stream,
-            EntryId = entry.Id,
         };
-        return new Delivery(group.Part.Stream, entry.Value ??= route.Decode(entry.Fields), context, group.Options)
+        return new Delivery(group.Marks, group.Part.Stream, context, group.Options, group.Logger)
         {
-            Deployment = group.Deployment,
-            Fence = group.Fence,
+            Event = entry.Value ??= route.Decode(entry.Fields),
+            Fence = group.Fence?.Lease,
             IsGivingUp = entry.Count.IsGivenUp,
+            IsRepeated = entry.LastOfBatch is null || !StreamFields.Find(entry.Fields, StreamFields.RawOnlyFor).IsNull,
         };
     }
 
     /// <summary>Calls the <see cref="IGiveUpHandler{T}"/> if there is one, and then moves the entry to the dead letters.</summary>
     private async ValueTask<EntryOutcome> GiveUpAsync(InFlightEntry entry, string reason, Exception? cause, CancellationToken drained)
     {
+        try
+        {
+            using var last = new Delivery(group.Marks, group.Part.Stream, ContextOf(entry), group.Options, group.Logger);
+            if (await last.TryResumeAsync(drained).ConfigureAwait(false))
+            {
+                return Handled(entry, last);
+            }
+        }
+        catch (Exception e)
+        {
+            return drained.IsCancellationRequested ? EntryOutcome.Cancelled : Interrupt(e);
+        }
         if (RouteOf(entry) is { GiveUpAsync: { } giveUpAsync } route
             // Without this limit, a give-up handler that crashes its process would run for ever.
             && (!entry.Count.IsGivenUp || entry.Count.Open <= _maxOpen))

@@ -19,16 +19,16 @@ internal sealed record EventRoute(
         where THandler : IEventHandler<T>
     {
         return new(type.Name, type.Decode, type.OrderingKeyOf,
-            (delivery, token) => RunAsync(delivery, handler => handler.HandleAsync((T)delivery.Event, delivery.Context, token)),
+            (delivery, token) => RunAsync(delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token)),
             !typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>)) ? null : (delivery, reason, token) => RunAsync(
-                delivery, handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync((T)delivery.Event, delivery.Context, reason, token)));
+                delivery, handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync((T)delivery.Event!, delivery.Context, reason, token)));
 
         async Task RunAsync(Delivery delivery, Func<THandler, Task> callAsync)
         {
-            using var steps = delivery.Enter();
+            using var work = delivery.Enter();
             var scope = scopes.CreateAsyncScope();
             await using var disposal = scope.ConfigureAwait(false);
-            await (delivery.HandlerTask = callAsync(scope.ServiceProvider.GetRequiredService<THandler>())).ConfigureAwait(false);
+            await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
         }
     }
 }

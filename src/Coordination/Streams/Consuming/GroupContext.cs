@@ -27,6 +27,9 @@ internal sealed record GroupContext(
     /// <summary>Gets the fence that protects the partition from its former owners; null if the topic has no partitions.</summary>
     public PartitionFence? Fence { get; init; }
 
+    /// <summary>Gets the store for the final commits and named writes of the handlers.</summary>
+    public required IMarkStore Marks { get; init; }
+
     /// <summary>Gets the limit for concurrent handlers, which all partitions of an instance share.</summary>
     public required SemaphoreSlim Handlers { get; init; }
 
@@ -66,8 +69,9 @@ internal sealed record GroupContext(
     /// taken over the partition.
     /// </summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
-    public Task<RedisResult> EvaluateAsync(DedicatedConnection connection, RedisScript script, RedisValue[] arguments)
-        => PartitionFence.EvaluateAsync(Fence, script, [Stream], arguments, async (script, keys, arguments) =>
+    public Task<RedisResult> EvaluateAsync(
+        DedicatedConnection connection, RedisScript script, RedisValue[] arguments, params RedisKey[] otherKeys)
+        => PartitionFence.EvaluateAsync(Fence, script, [Stream, .. otherKeys], arguments, async (script, keys, arguments) =>
         {
             script = Primary.Guarded(script);
             try

@@ -50,8 +50,8 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets why the group has given up; null if it has not, or if another process gave up.</summary>
     public (string Reason, Exception? Cause)? GivenUp { get; set; }
 
-    /// <summary>Gets or sets whether a transaction has failed in a way that may still have acknowledged the entry.</summary>
-    public bool MayBeAcknowledged { get; set; }
+    /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
+    public MarkKeys? Marks { get; set; }
 
     /// <summary>Gets or sets the time when the entry's idle time in Redis was last zero, as a timestamp of the clock.</summary>
     public long TouchedAt { get; set; } = touchedAt;

@@ -116,7 +116,7 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
             }
             // Other instances cannot have claimed the entry so soon. A client outside the group must have acknowledged it or deleted the
             // consumer.
-            else if (dropped.Contains(entry.Id) && !entry.MayBeAcknowledged && group.Clock.GetElapsedTime(entry.RetryAt) < group.Precedence)
+            else if (dropped.Contains(entry.Id) && group.Clock.GetElapsedTime(entry.RetryAt) < group.Precedence)
             {
                 StreamMetrics.Dropped.Add(1, group.Tags);
                 group.Logger.LogError(

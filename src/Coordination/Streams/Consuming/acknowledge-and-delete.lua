@@ -1,6 +1,7 @@
 -- KEYS: stream. ARGV: group, entry ids. Acknowledges the entries, and deletes those that every group has acknowledged. Newer servers have
 -- the command XACKDEL ... ACKED for this.
 --@include entry-ids
+--@include expire-marks
 -- Returns true if a group has not received or not acknowledged the entry yet.
 local function still_needed(stream, groups, id)
   for _, group in ipairs(groups) do

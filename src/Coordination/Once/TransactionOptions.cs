@@ -34,11 +34,11 @@ public sealed class TransactionOptions
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the name by which an event handler or an idempotent request recognizes this transaction when it is repeated. If null,
-    /// the default, three things identify it: its function, its locks or first record, and the call order.
+    /// Gets or sets a value indicating whether the changes may be committed again in each attempt of an event handler, a job or an
+    /// idempotent request. The default is false: in such code, the transaction then throws if it changes anything.
     /// </summary>
-    /// <remarks>Set it if one function makes different changes to the same record in different repetitions.</remarks>
-    public string? Step { get; set; }
+    /// <remarks>For a write that must happen once, use <see cref="AttemptContext"/> instead. See docs/once.md.</remarks>
+    public bool IsRepeatable { get; set; }
 
     internal void Validate()
     {

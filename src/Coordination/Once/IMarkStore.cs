@@ -1,0 +1,67 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs the transactions that read and write <see cref="Marks"/>. Implementations are safe for concurrent use.</summary>
+internal interface IMarkStore
+{
+    /// <summary>Runs a transaction for a unit of work. The transaction may write without being repeatable.</summary>
+    Task<T> TransactAsync<T>(
+        UnitOfWork? work, Func<IRawTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken);
+
+    /// <summary>Returns the value of a key or a <see cref="HashField"/>, without waiting for replicas; null if it does not exist.</summary>
+    Task<ReadOnlyMemory<byte>?> PeekAsync(string key, CancellationToken cancellationToken);
+
+    /// <summary>Returns the first 100 members of a sorted set whose scores are at most <paramref name="maxScore"/>.</summary>
+    Task<string[]> ListUpToAsync(string key, double maxScore, CancellationToken cancellationToken);
+}
+
+/// <summary>A transaction that can also use the library's own keys.</summary>
+internal interface IRawTransaction : IRedisTransaction
+{
+    /// <summary>Gets the hash tag of all keys; null before the first key.</summary>
+    string? Partition { get; }
+
+    /// <summary>Gets or sets the only partition that operations may use; null for any. An operation in another one throws.</summary>
+    string? AllowedPartition { get; set; }
+
+    /// <summary>Binds the transaction to the partition of a key.</summary>
+    /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
+    void Use(string key);
+
+    /// <summary>Shares the commit with other transactions that name the same key, or that read it first.</summary>
+    void ShareCommit(string key);
+
+    /// <summary>Reads a key together with the function's first read, to save a round trip later.</summary>
+    void Prefetch(string key);
+
+    /// <summary>Returns the value of a key or a <see cref="HashField"/> in the transaction's partition; null if it does not exist.</summary>
+    ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key);
+
+    /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
+    void Write(string key, byte[]? value, TimeSpan? timeToLive);
+
+    /// <summary>Sets the time to live of a hash or, if it is null, removes it.</summary>
+    void Expire(string key, TimeSpan? timeToLive);
+
+    /// <summary>Adds a member to a sorted set or, if the score is null, removes it.</summary>
+    void Index(string key, string member, double? score);
+
+    /// <summary>Forgets all changes, but not the reads, because the function's result or exception may depend on them.</summary>
+    void DiscardChanges();
+}
+
+/// <summary>A field of a Redis hash. A transaction reads and writes it like a key, by its <see cref="Address"/>.</summary>
+internal readonly record struct HashField(string Key, string Name)
+{
+    public string Address => $"\0{Key}\0{Name}";
+
+    /// <summary>Returns the field that has an address; null for an ordinary key.</summary>
+    public static HashField? Parse(string address)
+    {
+        if (!address.StartsWith('\0'))
+        {
+            return null;
+        }
+        var end = address.IndexOf('\0', 1);
+        return new HashField(address[1..end], address[(end + 1)..]);
+    }
+}
