@@ -52,7 +52,7 @@ internal sealed class MailHandler(
                     tx.Set(orderId, recipient with { MailedAt = clock.GetUtcNow() });
                     tx.Send(new OrderChanged(orderId));
                 }
-            }, cancellationToken);
+            }, new() { IsRepeatable = true }, cancellationToken);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
@@ -72,5 +72,5 @@ internal sealed class MailHandler(
         }
         tx.Set(id, new NotifiedMailbox(orderId), options.Value.UnpaidMailInterval);
         return true;
-    }, token);
+    }, new() { IsRepeatable = true }, token);
 }

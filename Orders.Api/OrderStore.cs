@@ -6,7 +6,7 @@ namespace AspireRedis.Orders;
 
 /// <summary>Stores orders. Each change is one transaction, together with its events, timers and indexes.</summary>
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
-    : IEventHandler<PaymentResult>, IEventHandler<ReservationOverdue>, IRecurringJob
+    : ITransactionalHandler<PaymentResult>, ITransactionalHandler<ReservationOverdue>, IRecurringJob
 {
     private const string ByDeletion = "by-deletion";
 
@@ -34,8 +34,12 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         return true;
     }, new() { Durability = durability });
 
-    /// <summary>Passes an event to an order's state machine, and commits the result.</summary>
-    public Task ApplyAsync(string orderId, object happened, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
+    /// <summary>Passes an event to an order's state machine, and commits the result. The state machine tolerates duplicates.</summary>
+    public Task ApplyAsync(string orderId, object happened, CancellationToken cancellationToken)
+        => store.TransactAsync(tx => ApplyAsync(tx, orderId, happened), new() { IsRepeatable = true }, cancellationToken);
+
+    /// <summary>Passes an event to an order's state machine, as a part of a transaction.</summary>
+    public async Task ApplyAsync(IRedisTransaction tx, string orderId, object happened)
     {
         var (stored, now) = (await tx.GetAsync<Order>(orderId), clock.GetUtcNow());
         var (order, events) = (stored ?? Order.Missing(orderId, now)).On(happened, now);
@@ -59,14 +63,12 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
         tx.Set(orderId, order);
         tx.Send(new OrderChanged(orderId));
-        // The retry of an event may bring another answer from the gateway, which must not count as a repetition.
-    }, new() { Step = happened.ToString() }, cancellationToken);
+    }
 
-    public Task HandleAsync(PaymentResult message, EventContext context, CancellationToken cancellationToken)
-        => ApplyAsync(message.OrderId, message, cancellationToken);
+    public Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context) => ApplyAsync(tx, message.OrderId, message);
 
-    public Task HandleAsync(ReservationOverdue message, EventContext context, CancellationToken cancellationToken)
-        => ApplyAsync(message.OrderId, message, cancellationToken);
+    public Task HandleAsync(ReservationOverdue message, IRedisTransaction tx, EventContext context)
+        => ApplyAsync(tx, message.OrderId, message);
 
     /// <summary>
     /// Deletes the personal data of an order that has ended. Its status remains, so that a late payment is still refunded.
@@ -94,7 +96,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
                     tx.Delete<Order>(item.Key);
                     tx.RemoveFromIndex<Order>(ByDeletion, item.Key);
                 }
-            }, cancellationToken)));
+            }, new() { IsRepeatable = true }, cancellationToken)));
         }
     }
 

@@ -86,6 +86,7 @@ internal sealed class Stock(IRedisStore store, ILeaseProvider leases, ShopPartit
             : unpaid + line.Quantity > Math.Max(options.Value.AlwaysAllowedItems, product.OnHand * options.Value.MaxUnpaidShare)
                 ? Refusal.TooManyUnpaidItems : null);
 
+    /// <summary>Sells or frees the items of a line. A repetition finds no open reservation, and changes nothing.</summary>
     private Task EndAsync(string orderId, string sku, bool isSold, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
     {
         var id = $"{sku}/{orderId}";
@@ -112,5 +113,5 @@ internal sealed class Stock(IRedisStore store, ILeaseProvider leases, ShopPartit
         {
             tx.Delete<UnpaidItems>($"{sku}/{items.Holder}");
         }
-    }, new() { Locks = [partitions.StockLockOf(sku)] }, cancellationToken);
+    }, new() { Locks = [partitions.StockLockOf(sku)], IsRepeatable = true }, cancellationToken);
 }

@@ -7,8 +7,8 @@ namespace AspireRedis.Inventory.Sales;
 /// <summary>The number of items of a product that were sold. The id is the SKU. The epoch increases with each rebuild.</summary>
 internal sealed record ProductSales(string Sku, long UnitsSold, long Epoch = 0);
 
-/// <summary>Counts the sold items of each product. If an event is delivered twice, the library skips the repeated transactions.</summary>
-internal sealed class SalesProjection(IRedisStore store) : IEventHandler<OrderPaid>
+/// <summary>Counts the sold items of each product. The products may be in different partitions, so each has a named write.</summary>
+internal sealed class SalesProjection : IEventHandler<OrderPaid>
 {
     public const string Group = "sales";
 
@@ -26,7 +26,7 @@ internal sealed class SalesProjection(IRedisStore store) : IEventHandler<OrderPa
     }
 
     public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
-        => Task.WhenAll(message.Lines.Select(line => store.TransactAsync(async tx =>
+        => Task.WhenAll(message.Lines.Select(line => context.OnceAsync($"count/{line.Sku}", async tx =>
         {
             var sales = await tx.GetAsync<ProductSales>(line.Sku) ?? new(line.Sku, 0);
             // A handler that started before a rebuild may finish late. Skip its update, because the rebuild replays the same event.

@@ -9,16 +9,19 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway,
 {
     public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
     {
-        bool? isAuthorised = null;
+        var orderId = message.OrderId;
+        bool? isAuthorised;
         try
         {
-            isAuthorised = await gateway.AuthoriseAsync(message.OrderId, message.TotalCost, cancellationToken);
+            isAuthorised = await gateway.AuthoriseAsync(orderId, message.TotalCost, cancellationToken);
         }
-        finally
+        catch
         {
-            // If the gateway has failed, the event is retried. The order then awaits its payment, so that it ends in time.
-            await orders.ApplyAsync(message.OrderId, new PaymentResult(message.OrderId, isAuthorised), cancellationToken);
+            // The event is retried. Until then, the order awaits its payment, so that it ends in time.
+            await orders.ApplyAsync(orderId, new PaymentResult(orderId), cancellationToken);
+            throw;
         }
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, orderId, new PaymentResult(orderId, isAuthorised)), cancellationToken);
     }
 
     public async Task HandleAsync(PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
@@ -37,12 +40,12 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway,
             }
         }
         object happened = isAuthorised is null ? message : new PaymentResult(message.OrderId, isAuthorised);
-        await orders.ApplyAsync(message.OrderId, happened, cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, happened), cancellationToken);
     }
 
     public async Task HandleAsync(RefundRequested message, EventContext context, CancellationToken cancellationToken)
     {
         await gateway.RefundAsync(message.OrderId, cancellationToken);
-        await orders.ApplyAsync(message.OrderId, new PaymentRefunded(), cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, new PaymentRefunded()), cancellationToken);
     }
 }

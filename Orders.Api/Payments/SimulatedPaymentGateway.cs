@@ -21,7 +21,7 @@ internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderO
             tx.Set(orderId, new SimulatedPayment(clock.GetUtcNow() + delay), delay + OrderOptions.UnpaidRetentionPeriod);
             tx.Schedule(new PaymentResult(orderId, isAuthorised), delay);
             return null;
-        }, cancellationToken);
+        }, new() { IsRepeatable = true }, cancellationToken);
     }
 
     public Task RefundAsync(string orderId, CancellationToken cancellationToken) => Task.CompletedTask;

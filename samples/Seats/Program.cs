@@ -22,9 +22,12 @@ internal sealed record Seat(string Holder);
 internal sealed record SeatHeld(string Id, string Buyer);
 internal sealed record HoldExpired(string Id);
 
-// The transaction also acknowledges the event, so it takes effect once, even if the process is killed.
-internal sealed class FreeSeat(IRedisStore store) : IEventHandler<HoldExpired>
+// The handler is one transaction, which also marks the event as handled. It takes effect once, even if the process is killed.
+internal sealed class FreeSeat : ITransactionalHandler<HoldExpired>
 {
-    public Task HandleAsync(HoldExpired message, EventContext context, CancellationToken cancellationToken)
-        => store.WriteAsync(tx => tx.Delete<Seat>(message.Id), cancellationToken: cancellationToken);
+    public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
+    {
+        tx.Delete<Seat>(message.Id);
+        return Task.CompletedTask;
+    }
 }

@@ -4,37 +4,38 @@ namespace Tickets;
 
 /// <summary>Charges, issues and refunds. Each step calls the other system first, and then commits the new status and its event.</summary>
 internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, TicketPrinter printer)
-    : IEventHandler<HoldExpired>, IEventHandler<BookingConfirmed>, IEventHandler<BookingPaid>, IEventHandler<BookingFailed>,
+    : ITransactionalHandler<HoldExpired>, IEventHandler<BookingConfirmed>, IEventHandler<BookingPaid>, IEventHandler<BookingFailed>,
         IGiveUpHandler<BookingConfirmed>, IGiveUpHandler<BookingPaid>
 {
-    public Task HandleAsync(HoldExpired message, EventContext context, CancellationToken cancellationToken)
-        => store.TransactAsync(tx => tx.MoveAsync(message.Id, Status.Held, Status.Expired), cancellationToken);
+    public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
+        => tx.MoveAsync(message.Id, Status.Held, Status.Expired);
 
     public Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(message.Id, Status.Confirmed, gateway.ChargeAsync, Status.Paid, new BookingPaid(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Confirmed, gateway.ChargeAsync, Status.Paid, new BookingPaid(message.Id), cancellationToken);
 
     public Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(message.Id, Status.Paid, printer.IssueAsync, Status.Issued, null, cancellationToken);
+        => StepAsync(context, message.Id, Status.Paid, printer.IssueAsync, Status.Issued, null, cancellationToken);
 
     public Task HandleAsync(BookingFailed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(message.Id, Status.Failed, gateway.RefundAsync, Status.Refunded, null, cancellationToken);
+        => StepAsync(context, message.Id, Status.Failed, gateway.RefundAsync, Status.Refunded, null, cancellationToken);
 
     // The charge may have succeeded although its reply was lost, so this case needs a refund too.
     public Task HandleGiveUpAsync(BookingConfirmed message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(message.Id, Status.Confirmed, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Confirmed, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
 
     public Task HandleGiveUpAsync(BookingPaid message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(message.Id, Status.Paid, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Paid, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
 
     private async Task StepAsync(
-        string id, Status from, Func<Booking, CancellationToken, Task>? callAsync, Status to, object? next, CancellationToken token)
+        EventContext context, string id, Status from, Func<Booking, CancellationToken, Task>? callAsync, Status to, object? next,
+        CancellationToken token)
     {
         // Without this check, requeuing a dead letter would charge for a booking that was refunded.
         if (callAsync is not null && await store.GetAsync<Booking>(id, token) is { } booking && booking.Status == from)
         {
             await callAsync(booking, token);
         }
-        await store.TransactAsync(async tx =>
+        await context.CommitAsync(async tx =>
         {
             if (await tx.MoveAsync(id, from, to) && next is not null)
             {

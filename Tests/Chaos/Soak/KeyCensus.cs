@@ -25,7 +25,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     [
         new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
         new("idempotency key", false, $"idempotency-(claim|answer):{Tag}:{Id}"),
-        new("result of a handler or request", false, $"handled:{Tag}:[a-z]+:[^:]+"),
+        new("marks of an event, job or request", false, $"handled:{Tag}:.+"),
         new("receipt of a commit", false, $"commit:{Tag}:{Id}"),
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),

@@ -41,24 +41,24 @@ internal static class StreamSnippets
     #region handler
     public sealed record OrderPlaced(string OrderId, string CustomerId, decimal Total);
 
-    public sealed class Payments(IPaymentGateway gateway, IRedisStore store) : IEventHandler<OrderPlaced>
+    public sealed class Payments(IPaymentGateway gateway) : IEventHandler<OrderPlaced>
     {
         public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
         {
             await gateway.ChargeAsync(message.Total, idempotencyKey: context.EventId, cancellationToken);   // At least once.
-            await store.WriteAsync(tx => tx.Publish(new OrderPaid(message.OrderId)), null, cancellationToken);   // Once.
+            await context.CommitAsync(tx => tx.Publish(new OrderPaid(message.OrderId)), cancellationToken);   // Once.
         }
     }
     #endregion
 
     #region give-up
-    public sealed class Shipping(ICarrier carrier, IEventPublisher events) : IEventHandler<OrderPaid>, IGiveUpHandler<OrderPaid>
+    public sealed class Shipping(ICarrier carrier) : IEventHandler<OrderPaid>, IGiveUpHandler<OrderPaid>
     {
         public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
             => carrier.BookAsync(message.OrderId, cancellationToken);
 
         public Task HandleGiveUpAsync(OrderPaid message, EventContext context, string reason, CancellationToken cancellationToken)
-            => events.PublishAsync(new RefundRequested(message.OrderId), cancellationToken);
+            => context.CommitAsync(tx => tx.Publish(new RefundRequested(message.OrderId)), cancellationToken);
     }
     #endregion
 

@@ -102,14 +102,13 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
 
     private sealed class OverdrawnException : Exception;
 
-    private sealed class StatementHandler(IRedisStore store) : IEventHandler<Booked>
+    private sealed class StatementHandler : ITransactionalHandler<Booked>
     {
-        public Task HandleAsync(Booked message, EventContext context, CancellationToken cancellationToken)
-            => store.TransactAsync(async tx =>
+        public async Task HandleAsync(Booked message, IRedisTransaction tx, EventContext context)
         {
             var (count, sum) = await tx.GetAsync<Statement>($"{message.Account}") ?? new(0, 0);
             tx.Set($"{message.Account}", new Statement(count + 1, sum + message.Amount));
-        }, cancellationToken);
+        }
     }
 }
 
