@@ -21,7 +21,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
 
     /// <summary>Stores a new order, and publishes its event.</summary>
     /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
-    public Task<bool> PlaceAsync(Order order, Recipient recipient, Durability durability) => store.TransactAsync(async tx =>
+    public static async Task<bool> TryPlaceAsync(IRedisTransaction tx, Order order, Recipient recipient)
     {
         if (await tx.GetAsync<Order>(order.OrderId) is { } earlier)
         {
@@ -32,7 +32,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         tx.AddToIndex<Order>(OfCustomer(order.UserId!), order.OrderId, order.Steps[0].At.ToUnixTimeMilliseconds());
         tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total, order.Lines));
         return true;
-    }, new() { Durability = durability });
+    }
 
     /// <summary>Passes an event to an order's state machine, and commits the result. The state machine tolerates duplicates.</summary>
     public Task ApplyAsync(string orderId, object happened, CancellationToken cancellationToken)

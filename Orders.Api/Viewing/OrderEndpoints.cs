@@ -47,7 +47,7 @@ internal static class OrderEndpoints
             : streams.Answer(response, token => feed.ReadAsync(orderId, Math.Max(0, lastEventId ?? 0), token));
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
-        string orderId, OrderStore orders, IIdempotentRequests requests, CancellationToken cancellationToken)
+        string orderId, OrderStore orders, IIdempotentRequest request, CancellationToken cancellationToken)
     {
         if (await orders.FindAsync(orderId, cancellationToken) is not { } order)
         {
@@ -58,7 +58,7 @@ internal static class OrderEndpoints
             return TypedResults.Problem($"The order '{orderId}' still awaits its payment.", statusCode: StatusCodes.Status409Conflict,
                 title: "Order is placed", type: ProblemTypes.OrderPlaced);
         }
-        await requests.ForgetAsync(orderId, cancellationToken);
+        await request.ForgetAsync(orderId, cancellationToken);
         await orders.EraseAsync(orderId, cancellationToken);
         return TypedResults.NoContent();
     }

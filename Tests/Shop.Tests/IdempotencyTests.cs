@@ -80,7 +80,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
 
         using var late = await _shop.PostOrderAsync(OrderRequest.For(sku), key, slow.Http);
 
-        await late.AssertProblemAsync(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal(placed, await OrderAnswer.ReadAsync(late));
         await AssertKeptForADayAsync(placed, sku, key);
     }
 

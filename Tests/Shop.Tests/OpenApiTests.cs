@@ -22,6 +22,15 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     }
 
     [Fact]
+    public async Task Document_shows_the_idempotency_key_and_its_errors()
+    {
+        var placing = (await DocumentAsync(_shop.Orders)).GetProperty("paths").GetProperty("/orders").GetProperty("post");
+
+        Assert.Single(placing.GetProperty("parameters").EnumerateArray(), header => header.GetProperty("name").ValueEquals("Idempotency-Key"));
+        Assert.Equal(["201", "400", "409", "410", "422"], placing.GetProperty("responses").EnumerateObject().Select(r => r.Name).Order());
+    }
+
+    [Fact]
     public async Task The_page_to_browse_an_API_loads_nothing_from_elsewhere()
     {
         foreach (var api in new[] { _shop.Orders, _shop.Inventory })

@@ -1,8 +1,5 @@
 using System.Net;
 using System.Net.Http.Json;
-using System.Security.Cryptography;
-using System.Text;
-using AspireRedis.Contracts;
 using AspireRedis.Shop.Tests.Support;
 
 namespace AspireRedis.Shop.Tests;
@@ -91,14 +88,14 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         {
             // To the repetition, it looks as if another customer had the last item and the first attempt had not reserved yet.
             await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"reserved-items:*:{sku}/*")));
-            await _shop.Database.KeyDeleteAsync(await RedisKeyOfAsync("lock", key, sku));
+            await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync("idempotency-lock:*[0-9a-f][0-9a-f]")));
             using var response = await _shop.PostOrderAsync(request, key);
             repeated = response.StatusCode;
         };
 
         using var late = await _shop.PostOrderAsync(request, key, slow.Http);
 
-        Assert.Equal(HttpStatusCode.Conflict, repeated);
+        Assert.Equal((HttpStatusCode.Conflict, HttpStatusCode.Conflict), (repeated, late.StatusCode));
         Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
     }
 
@@ -112,12 +109,8 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         await _shop.DeleteOrderAsync(orderId);
 
         using var repeated = await _shop.PostOrderAsync(request, key);
-        // Simulates a crash of the first request, before it could store its response.
-        await _shop.Database.KeyDeleteAsync(Assert.Single(await _shop.KeysAsync($"idempotency-answer:*{orderId}")));
-        using var resumed = await _shop.PostOrderAsync(request, key);
 
         await repeated.AssertProblemAsync(HttpStatusCode.Gone);
-        await resumed.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.ReservationEnded);
         Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
         Assert.Empty(await _shop.KeysAsync($"recipient:*{orderId}"));
         await _shop.AssertItemsAsync(sku, available: 1, sold: 1);
@@ -136,7 +129,4 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
         Assert.Contains("standby region", problem.Messages(), StringComparison.Ordinal);
         Assert.Equal(5, await _shop.StockAsync(sku));
     }
-
-    private async Task<string> RedisKeyOfAsync(string kind, string key, string user) => Assert.Single(await _shop.KeysAsync(
-        $"idempotency-{kind}:*{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{user.Length}:{user}:{key}")), 0, 16)}"));
 }

@@ -5,7 +5,7 @@ builder.AddRedisCoordination().AddHandler<HoldExpired, FreeSeat>("expiry");   //
 var app = builder.Build();
 
 // Exactly one buyer gets a seat, however many instances run. The record, the event and the timer are committed together.
-app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) => store.TransactAsync(async tx =>
+app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest request) => request.CommitAsync(async tx =>
 {
     if (await tx.GetAsync<Seat>(id) is not null)
     {

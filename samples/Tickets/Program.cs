@@ -12,13 +12,13 @@ builder.AddRedisCoordination()
 var app = builder.Build();
 
 // Holds all seats or none. The seats, the booking and the timer are committed together.
-app.MapPost("/bookings", (string[] seats, IRedisStore store, IIdempotentRequests request) => store.TransactAsync(async tx =>
+app.MapPost("/bookings", (string[] seats, IIdempotentRequest request) => request.CommitAsync(async tx =>
 {
     if (seats.Length is < 1 or > 10 || seats.Any(seat => seat is not { Length: > 0 and <= 8 }))
     {
         return Results.Problem("Choose 1 to 10 seats, such as A1.", statusCode: 400);
     }
-    var booking = new Booking(request.CurrentId, [.. seats.Distinct()], Status.Held);
+    var booking = new Booking(request.Id, [.. seats.Distinct()], Status.Held);
     if ((await Task.WhenAll(booking.Seats.Select(tx.GetAsync<Seat>))).Any(seat => seat is not null))
     {
         return Results.Problem("One of the seats is taken.", statusCode: 409);

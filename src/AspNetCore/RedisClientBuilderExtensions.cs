@@ -71,7 +71,7 @@ public static class RedisClientBuilderExtensions
         var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
-            IdempotentRequests.AddTo(redis);
+            IdempotentRequest.AddTo(redis);
         }
         builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
         builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");

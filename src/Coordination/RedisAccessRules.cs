@@ -85,7 +85,7 @@ public sealed class RedisAccessRules
 
     /// <summary>Allows <c>RequireIdempotencyKey</c>.</summary>
     public RedisAccessRules IdempotencyKeys()
-        => Records("idempotency-claim", "idempotency-answer").Locks("idempotency-lock:").WithMarks(["request"]);
+        => Records("idempotency-claim").Locks("idempotency-lock:").WithMarks(["request"]);
 
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
     public override string ToString() => string.Join(' ', _grants.Distinct().GroupBy(grant => grant.Commands, grant => grant.Pattern)

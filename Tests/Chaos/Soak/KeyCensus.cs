@@ -24,8 +24,8 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     private static readonly KeyKind[] s_kinds =
     [
         new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
-        new("idempotency key", false, $"idempotency-(claim|answer):{Tag}:{Id}"),
         new("marks of an event, job or request", false, $"handled:{Tag}:.+"),
+        new("idempotency key", false, $"idempotency-claim:{Tag}:{Id}"),
         new("receipt of a commit", false, $"commit:{Tag}:{Id}"),
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),

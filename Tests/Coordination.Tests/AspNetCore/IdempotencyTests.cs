@@ -39,13 +39,15 @@ public sealed class IdempotencyTests(RedisFixture redis) : IClassFixture<RedisFi
             return next(context);
         });
         var group = _app.MapGroup("").RequireIdempotencyKey();
-        group.MapPost("/untyped", (Credited credit, IIdempotentRequests requests) => RunAsync(
-            async tx => Results.Created($"/credits/{requests.CurrentId}", await tx.CreditAsync("a", credit.Amount))));
-        group.MapPost("/typed", (Credited credit) => RunAsync(async tx => TypedResults.Ok(await tx.CreditAsync("a", credit.Amount))));
-        group.MapPost("/value", (Credited credit) => RunAsync(tx => tx.CreditAsync("a", credit.Amount)));
-        group.MapPost("/impatient", () => RunAsync(tx => tx.CreditAsync("a"))).RequireIdempotencyKey(o => o.WaitTimeout = TimeSpan.Zero);
+        group.MapPost("/untyped", (Credited credit, IIdempotentRequest request) => RunAsync(
+            request, async tx => Results.Created($"/credits/{request.Id}", await tx.CreditAsync("a", credit.Amount))));
+        group.MapPost("/typed", (Credited credit, IIdempotentRequest request) => RunAsync(
+            request, async tx => TypedResults.Ok(await tx.CreditAsync("a", credit.Amount))));
+        group.MapPost("/value", (Credited credit, IIdempotentRequest request) => RunAsync(request, tx => tx.CreditAsync("a", credit.Amount)));
+        group.MapPost("/impatient", (IIdempotentRequest request) => RunAsync(request, tx => tx.CreditAsync("a")))
+            .RequireIdempotencyKey(o => o.WaitTimeout = TimeSpan.Zero);
         group.MapPost("/refuse", () => Results.Conflict(++_runs)).RequireIdempotencyKey(o => o.ErrorRetentionPeriod = TimeSpan.FromSeconds(1));
-        group.MapDelete("/credits/{id}", (string id, IIdempotentRequests requests) => requests.ForgetAsync(id))
+        group.MapDelete("/credits/{id}", (string id, IIdempotentRequest request) => request.ForgetAsync(id))
             .RequireIdempotencyKey(o => o.IsOptional = true);
         await _app.StartAsync();
     }
@@ -80,7 +82,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IClassFixture<RedisFi
     public async Task Failure_after_the_commit_leaves_one_effect_and_the_retry_gets_its_answer(string path, HttpStatusCode status)
     {
         _afterCommit = () => throw new FormatException();
-        Assert.Equal(HttpStatusCode.InternalServerError, (await PostAsync(path)).Status);
+        Assert.Equal(status, (await PostAsync(path)).Status);
         await Store.TransactAsync(tx => tx.CreditAsync("a", 10));
         _afterCommit = () => Task.CompletedTask;
 
@@ -145,10 +147,10 @@ public sealed class IdempotencyTests(RedisFixture redis) : IClassFixture<RedisFi
         Assert.Equal(HttpStatusCode.OK, (await PostAsync("/value")).Status);
     }
 
-    private async Task<T> RunAsync<T>(Func<IRedisTransaction, Task<T>> transaction)
+    private async Task<CommitResult<T>> RunAsync<T>(IIdempotentRequest request, Func<IRedisTransaction, Task<T>> transaction)
     {
         Interlocked.Increment(ref _runs);
-        var result = await Store.TransactAsync(transaction);
+        var result = await request.CommitAsync(transaction);
         _hasCommitted.TrySetResult();
         await _afterCommit();
         return result;

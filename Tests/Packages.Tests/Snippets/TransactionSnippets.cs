@@ -27,7 +27,7 @@ internal static class TransactionSnippets
     }
     #endregion
 
-    public static async Task UseAsync(IRedisStore store, ILeaseProvider leases, WebApplicationBuilder builder, WebApplication app)
+    public static async Task UseAsync(IRedisStore store, ILeaseProvider leases, WebApplicationBuilder builder)
     {
         #region index
         await store.WriteAsync(tx =>
@@ -46,11 +46,6 @@ internal static class TransactionSnippets
 
         // Elsewhere: this transaction waits while an audit holds the lock.
         await store.WriteAsync(tx => tx.Delete<Account>("bob"), new() { Locks = ["lock:accounts"] });
-        #endregion
-
-        #region idempotency
-        app.MapPost("/transfers", (MoneySent transfer, Bank bank) => bank.TransferAsync(transfer.From, transfer.To, transfer.Amount))
-            .RequireIdempotencyKey();
         #endregion
 
         #region settings

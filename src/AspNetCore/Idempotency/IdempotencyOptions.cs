@@ -16,8 +16,8 @@ public sealed class IdempotencyOptions
     public TimeSpan RetentionPeriod { get; set; } = TimeSpan.FromHours(24);
 
     /// <summary>
-    /// Gets or sets how long a response with a status from 400 to 499 is stored. After that, the key counts as new. The default is null,
-    /// which uses <see cref="RetentionPeriod"/>.
+    /// Gets or sets how long a refusal (status 400 to 499) is stored if its first attempt has changed nothing. After that, the key counts
+    /// as new. The default is null, which uses <see cref="RetentionPeriod"/>.
     /// </summary>
     public TimeSpan? ErrorRetentionPeriod { get; set; }
 
@@ -34,6 +34,12 @@ public sealed class IdempotencyOptions
     /// attempts. They must therefore use random keys.
     /// </remarks>
     public Func<HttpContext, ValueTask<string?>> Caller { get; set; } = static context => new(UserOf(context.User));
+
+    /// <summary>
+    /// Gets or sets the name of the application that owns the keys. The default is null, which uses the host's application name. Set it
+    /// before you rename the application, so that repeated requests are still recognized.
+    /// </summary>
+    public string? ApplicationName { get; set; }
 
     internal void Validate()
     {

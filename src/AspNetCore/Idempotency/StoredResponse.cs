@@ -1,62 +1,68 @@
+using System.Text.Json;
 using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
 /// <summary>An HTTP response that can be sent again.</summary>
-internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> Headers, byte[] Body) : IResult
+/// <param name="Status">The status code.</param>
+/// <param name="Headers">The headers, except cookies.</param>
+/// <param name="Body">The body; null if the response has been erased, or could not be stored.</param>
+internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> Headers, byte[]? Body) : IResult
 {
-    /// <summary>Records what an endpoint writes. The status and the headers also stay in the context, but the body is not sent.</summary>
-    public static async Task<StoredResponse> CaptureAsync(HttpContext context, RequestDelegate endpoint)
+    public static StoredResponse Gone { get; } = new(StatusCodes.Status410Gone, [], null);
+
+    /// <summary>Gets the durability that the final commit has asked for; null for the default.</summary>
+    public Durability? Durability { get; init; }
+
+    /// <summary>Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.</summary>
+    [JsonIgnore]
+    public StringValues Cookies { get; init; }
+
+    /// <param name="response">The response that has the status and the headers.</param>
+    /// <param name="inherited">The headers that middleware has set, and sets again for a repeated request.</param>
+    /// <param name="body">The body.</param>
+    public static StoredResponse Of(HttpResponse response, Dictionary<string, StringValues> inherited, byte[] body)
     {
-        // Middleware has set these headers, and sets them again for a repeated request.
-        var before = context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
-        var original = context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
-        using var body = new MemoryStream();
-        var buffer = new StreamResponseBodyFeature(body);
-        context.Features.Set<IHttpResponseBodyFeature>(buffer);
-        try
-        {
-            await endpoint(context).ConfigureAwait(false);
-            await buffer.CompleteAsync().ConfigureAwait(false);
-        }
-        finally
-        {
-            context.Features.Set(original);
-        }
-        return new(context.Response.StatusCode, context.Response.Headers
-            // A cookie could sign in whoever repeats the request.
-            .Where(header => before.GetValueOrDefault(header.Key) != header.Value
-                && !header.Key.Equals(HeaderNames.SetCookie, StringComparison.OrdinalIgnoreCase))
-            .ToDictionary(header => header.Key, header => header.Value.ToArray()), body.ToArray());
+        var headers = response.Headers
+            .Where(header => inherited.GetValueOrDefault(header.Key) != header.Value)
+            .Where(header => !header.Key.Equals(HeaderNames.SetCookie, StringComparison.OrdinalIgnoreCase))
+            .ToDictionary(header => header.Key, header => header.Value.ToArray());
+        return new(response.StatusCode, headers, body) { Cookies = response.Headers.SetCookie };
     }
+
+    public static StoredResponse FromBytes(byte[] bytes) => JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
+
+    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
-        httpContext.Response.StatusCode = Status;
+        var response = httpContext.Response;
+        response.ContentLength = null;
+        if (Body is null)
+        {
+            return IdempotencyProblems.Forgotten.ExecuteAsync(httpContext);
+        }
+        response.StatusCode = Status;
         foreach (var (name, values) in Headers)
         {
-            httpContext.Response.Headers[name] = new StringValues(values);
+            response.Headers[name] = new StringValues(values);
         }
+        response.Headers.SetCookie = response.Headers.SetCookie.Union(Cookies).ToArray();
         // Middleware can add problem details to an empty response only if nothing has been written.
-        return Body.Length == 0 ? Task.CompletedTask : httpContext.Response.Body.WriteAsync(Body, 0, Body.Length);
+        return Body.Length == 0 ? Task.CompletedTask : response.Body.WriteAsync(Body, 0, Body.Length);
     }
 }
 
 /// <summary>The first request with an idempotency key.</summary>
-/// <param name="RequestId">The id under which the steps and the answer are stored.</param>
-/// <param name="Fingerprint">The hash of the method, the URL and the body.</param>
-internal sealed record IdempotencyClaim(string RequestId, string Fingerprint);
+/// <param name="RequestId">The id under which the named writes and the final commit are remembered.</param>
+/// <param name="Fingerprint">The hash of the method, the URL and the content.</param>
+/// <param name="Refusal">The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.</param>
+internal sealed record IdempotencyClaim(string RequestId, string Fingerprint, StoredResponse? Refusal = null);
 
-/// <summary>The end of a request with an idempotency key.</summary>
-/// <param name="Response">The response; null if it has been erased.</param>
-/// <param name="Steps">The keys that store the results of the request's transactions.</param>
-/// <param name="RetentionPeriod">The time for which the answer is stored.</param>
-internal sealed record IdempotencyAnswer(StoredResponse? Response, string[] Steps, TimeSpan RetentionPeriod);
-
+[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(IdempotencyClaim))]
-[JsonSerializable(typeof(IdempotencyAnswer))]
 internal sealed partial class IdempotencyJson : JsonSerializerContext;

@@ -1,0 +1,391 @@
+using AspireRedis.Coordination.Tests.Transactions;
+using AspireRedis.Harness;
+using Microsoft.AspNetCore.Antiforgery;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Mvc;
+using Microsoft.AspNetCore.Mvc.ApiExplorer;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.AspNetCore;
+
+/// <summary>Tests idempotent requests with the different kinds of endpoints, content and results.</summary>
+public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
+{
+    private const int TooLarge = (1024 * 1024) + 1;
+
+    private readonly string _name = $"e{Guid.NewGuid():N}";
+    private readonly List<WebApplication> _apps = [];
+    private readonly HttpClient _http = new();
+    private int _runs;
+
+    private IRedisStore Store => _apps[0].Services.GetRequiredService<IRedisStore>();
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync()
+    {
+        _http.Dispose();
+        await Task.WhenAll(_apps.Select(app => app.DisposeAsync().AsTask()));
+    }
+
+    [Theory]
+    [InlineData("text")]
+    [InlineData("value")]
+    [InlineData("route")]
+    [InlineData("file")]
+    [InlineData("problem")]
+    [InlineData("empty")]
+    public async Task Final_commit_sends_each_kind_of_result_as_an_ordinary_endpoint_does(string kind)
+    {
+        await StartAsync(app =>
+        {
+            app.MapGet("/accounts/{id}", (string id) => id).WithName("account");
+            app.MapPost("/ordinary", Create);
+            app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
+            {
+                await tx.CreditAsync("a");
+                return Create();
+            })).RequireIdempotencyKey(options => options.IsOptional = true);
+        });
+        var expected = await PostAsync("/ordinary");
+
+        Assert.Equal([expected, expected, expected], [await PostAsync(), await PostAsync(), await PostAsync(key: null)]);
+        Assert.Equal(2, await Store.BalanceAsync("a"));
+
+        object Create() => kind switch
+        {
+            "text" => "held",
+            "value" => new Account(7),
+            "route" => TypedResults.CreatedAtRoute(new Account(7), "account", new { id = "a" }),
+            "file" => Results.Stream(new MemoryStream("ticket"u8.ToArray()), "application/pdf"),
+            "problem" => Results.Problem("Declined.", statusCode: 500),
+            _ => Results.NoContent(),
+        };
+    }
+
+    [Fact]
+    public async Task Controller_action_commits_once_and_keeps_the_results_of_MVC()
+    {
+        await StartAsync(app => app.MapControllers().RequireIdempotencyKey(options => options.IsOptional = true));
+
+        var first = await PostAsync("/accounts/a");
+        var taken = await PostAsync("/accounts/a", key: "other");
+
+        Assert.Equal((201, """{"balance":1}""", $"{_http.BaseAddress}accounts/a"), (first.Status, first.Body, first.Location));
+        Assert.Equal(first, await PostAsync("/accounts/a"));
+        Assert.Equal((409, "application/problem+json"), (taken.Status, taken.Type));
+        // The action's attribute overrides the options of MapControllers.
+        Assert.Equal(400, (await PostAsync("/accounts/b", key: null)).Status);
+        Assert.Equal(await PostAsync("/numbers", key: "number"), await PostAsync("/numbers", key: "number"));
+    }
+
+    [Fact]
+    public async Task Attribute_also_applies_to_a_minimal_endpoint()
+    {
+        await StartAsync(app => app.MapPost("/", [RequireIdempotencyKey] () => ++_runs));
+
+        Assert.Equal(["1", "1"], [(await PostAsync()).Body, (await PostAsync()).Body]);
+    }
+
+    [Fact]
+    public async Task Form_is_compared_by_its_fields_after_the_antiforgery_check()
+    {
+        await StartAsync(app =>
+        {
+            app.UseAntiforgery();
+            app.MapGet("/token", (IAntiforgery tokens, HttpContext context) => tokens.GetAndStoreTokens(context).RequestToken);
+            app.MapPost("/", ([FromForm] int amount) => $"paid {amount} in run {++_runs}").RequireIdempotencyKey();
+        });
+
+        Assert.Equal(400, (await PayAsync("forged", "10")).Status);
+        Assert.Equal("paid 10 in run 1", (await PayAsync(await _http.GetStringAsync("/token"), "10")).Body);
+        Assert.Equal("paid 10 in run 1", (await PayAsync(await _http.GetStringAsync("/token"), "10")).Body);
+        Assert.Equal(422, (await PayAsync(await _http.GetStringAsync("/token"), "999")).Status);
+
+        Task<Reply> PayAsync(string token, string amount)
+            => PostAsync(content: new FormUrlEncodedContent([new("__RequestVerificationToken", token), new("amount", amount)]));
+    }
+
+    [Fact]
+    public async Task Upload_is_compared_by_its_files_and_not_by_its_boundary()
+    {
+        await StartAsync(app => app.MapPost("/", async (IFormFile file) =>
+        {
+            using var reader = new StreamReader(file.OpenReadStream());
+            return $"{(await reader.ReadToEndAsync())[^3..]} in run {++_runs}";
+        }).DisableAntiforgery().RequireIdempotencyKey());
+        var broken = new StringContent("--b\r\nno end") { Headers = { ContentType = new("multipart/form-data") } };
+
+        Assert.Equal(400, (await PostAsync(content: broken)).Status);
+        Assert.Equal(["one in run 1", "one in run 1"], [(await UploadAsync("one")).Body, (await UploadAsync("one")).Body]);
+        Assert.Equal(422, (await UploadAsync("two")).Status);
+
+        Task<Reply> UploadAsync(string end) => PostAsync(
+            content: new MultipartFormDataContent { { new StringContent(new string('x', 100_000) + end), "file", "a.txt" } });
+    }
+
+    [Fact]
+    public async Task Body_that_a_middleware_has_consumed_is_an_error()
+    {
+        await StartAsync(app =>
+        {
+            app.Use(async (context, next) =>
+            {
+                await context.Request.Body.CopyToAsync(Stream.Null);
+                await next(context);
+            });
+            app.MapPost("/", () => ++_runs).RequireIdempotencyKey();
+        });
+
+        Assert.Equal((500, 0), ((await PostAsync(content: new StringContent("10"))).Status, _runs));
+    }
+
+    [Fact]
+    public async Task Each_application_has_its_own_keys()
+    {
+        var billing = await StartAsync(app => app.MapPost("/", () => "charged").RequireIdempotencyKey(), "Billing");
+        var checkout = await StartAsync(
+            app => app.MapPost("/", async () => $"ordered and {(await PostAsync(billing)).Body}").RequireIdempotencyKey(), "Checkout");
+        var renamed = await StartAsync(
+            app => app.MapPost("/", () => "again").RequireIdempotencyKey(options => options.ApplicationName = "Billing"), "Invoices");
+
+        Assert.Equal("ordered and charged", (await PostAsync(checkout)).Body);
+        Assert.Equal("charged", (await PostAsync(renamed)).Body);
+    }
+
+    [Fact]
+    public async Task Endless_stream_reaches_its_client_and_ends_when_the_client_leaves()
+    {
+        var ended = new TaskCompletionSource();
+        await StartAsync(app => app.MapPost("/", async (HttpResponse response, CancellationToken left) =>
+        {
+            response.ContentType = "text/event-stream";
+            await response.WriteAsync("data: 1\n\n", left);
+            await Task.Delay(Timeout.Infinite, left).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            ended.SetResult();
+        }).RequireIdempotencyKey());
+
+        using (var http = new HttpClient(new SocketsHttpHandler { MaxResponseDrainSize = 0 }) { BaseAddress = _http.BaseAddress })
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Post, "/") { Headers = { { "Idempotency-Key", $"key{_name}" } } };
+            using var response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+            using var events = new StreamReader(await response.Content.ReadAsStreamAsync());
+            Assert.Equal("data: 1", await events.ReadLineAsync());
+        }
+
+        // An ordinary endpoint would have 30 s to finish.
+        await ended.Task.WaitAsync(TimeSpan.FromSeconds(25));
+        Assert.Equal(410, (await PostAsync()).Status);
+    }
+
+    [Fact]
+    public async Task Large_response_is_passed_through_and_its_endpoint_does_not_run_again()
+    {
+        await StartAsync(app => app.MapPost("/", () => $"{++_runs}{new string('x', TooLarge)}").RequireIdempotencyKey());
+
+        Assert.Equal($"1{new string('x', TooLarge)}", (await PostAsync()).Body);
+        Assert.Equal((410, 1), ((await PostAsync()).Status, _runs));
+    }
+
+    [Theory]
+    [InlineData("text/plain", TooLarge)]
+    [InlineData("text/event-stream", 1)]
+    public async Task Final_commit_is_refused_if_its_response_cannot_be_stored(string type, int length)
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
+        {
+            await tx.CreditAsync("a");
+            return Results.Text(new string('x', length), type);
+        })).RequireIdempotencyKey());
+
+        var reply = await PostAsync();
+
+        Assert.Contains("Nothing was committed", reply.Body, StringComparison.Ordinal);
+        Assert.Equal((500, 0), (reply.Status, await Store.BalanceAsync("a")));
+    }
+
+    [Theory]
+    [InlineData("not a number")]
+    [InlineData("-1")]
+    public async Task Invalid_request_leaves_nothing_in_Redis(string amount)
+    {
+        await StartAsync(app => app.MapPost("/", (int amount, IIdempotentRequest request) => request.CommitAsync(
+            async tx => await tx.BalanceAsync("a") + amount < 0 ? Results.BadRequest() : Results.Ok())).RequireIdempotencyKey());
+        var before = await KeysAsync();
+
+        Assert.Equal(400, (await PostAsync($"/?amount={amount}")).Status);
+
+        Assert.Empty((await KeysAsync()).Except(before));
+        Assert.Equal(200, (await PostAsync("/?amount=1")).Status);
+    }
+
+    [Theory]
+    [InlineData("key")]
+    [InlineData(null)]
+    public async Task Write_without_a_name_throws_and_shows_the_remedy(string? key)
+    {
+        await StartAsync(app => app.MapPost("/", (IRedisStore store) => store.TransactAsync(tx => tx.CreditAsync("a")))
+            .RequireIdempotencyKey(options => options.IsOptional = true));
+
+        var reply = await PostAsync(key: key);
+
+        Assert.Contains("IIdempotentRequest.CommitAsync", reply.Body, StringComparison.Ordinal);
+        Assert.Equal((500, 0), (reply.Status, await Store.BalanceAsync("a")));
+    }
+
+    [Fact]
+    public async Task Named_write_happens_once_and_a_repeatable_one_in_each_attempt()
+    {
+        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, IRedisStore store) =>
+        {
+            var isApplied = await request.OnceAsync("credit", tx => tx.CreditAsync("named"));
+            await store.TransactAsync(tx => tx.CreditAsync("repeatable"), new() { IsRepeatable = true });
+            return isApplied ? Results.StatusCode(503) : Results.Ok();
+        }).RequireIdempotencyKey());
+
+        Assert.Equal([503, 200, 200], [(await PostAsync()).Status, (await PostAsync()).Status, (await PostAsync()).Status]);
+        Assert.Equal((1, 2), (await Store.BalanceAsync("named"), await Store.BalanceAsync("repeatable")));
+    }
+
+    [Theory]
+    [InlineData("key")]
+    [InlineData(null)]
+    public async Task Client_gets_the_response_of_the_final_commit_whatever_follows(string? key)
+    {
+        Exception? second = null;
+        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request) =>
+        {
+            await request.CommitAsync(tx => tx.CreditAsync("a"));
+            second = await Record.ExceptionAsync(() => request.CommitAsync(tx => tx.CreditAsync("a")));
+            return Results.Conflict("something else");
+        }).RequireIdempotencyKey(options => options.IsOptional = true));
+
+        var reply = await PostAsync(key: key);
+
+        Assert.Equal((200, "1", 1), (reply.Status, reply.Body, await Store.BalanceAsync("a")));
+        Assert.IsType<InvalidOperationException>(second);
+    }
+
+    [Fact]
+    public async Task Only_the_first_response_has_the_cookie()
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
+        {
+            response.Cookies.Append("session", "secret");
+            response.Headers.ETag = "\"1\"";
+            return request.CommitAsync(tx => tx.CreditAsync("a"));
+        }).RequireIdempotencyKey());
+        _http.DefaultRequestHeaders.Add("Idempotency-Key", _name);
+
+        using var first = await _http.PostAsync("/", null);
+        using var again = await _http.PostAsync("/", null);
+
+        Assert.Single(first.Headers.GetValues("Set-Cookie"));
+        Assert.False(again.Headers.Contains("Set-Cookie"));
+        Assert.Equal(("\"1\"", "true"), (again.Headers.ETag?.Tag, again.Headers.GetValues("Idempotent-Replayed").Single()));
+    }
+
+    [Fact]
+    public async Task Description_for_OpenAPI_has_the_header_and_the_responses()
+    {
+        await StartAsync(app =>
+        {
+            app.MapControllers().RequireIdempotencyKey(options => options.IsOptional = true);
+            app.MapPost("/typed", (IIdempotentRequest request) => request.CommitAsync(_ => Task.FromResult(TypedResults.Accepted("/"))))
+                .RequireIdempotencyKey();
+        });
+
+        var descriptions = _apps[0].Services.GetRequiredService<IApiDescriptionGroupCollectionProvider>().ApiDescriptionGroups.Items
+            .SelectMany(group => group.Items).Select(api =>
+            {
+                var header = api.ParameterDescriptions.SingleOrDefault(parameter => parameter.Name == "Idempotency-Key");
+                var statuses = string.Join(' ', api.SupportedResponseTypes.Select(response => response.StatusCode).Order());
+                return $"{api.HttpMethod} {api.RelativePath}, required: {header?.IsRequired}, {statuses}";
+            });
+
+        Assert.Equal(
+            [
+                "GET accounts/{id}, required: , 200",
+                "POST accounts/{id}, required: True, 200 400 409 410 422",
+                "POST numbers, required: False, 200 400 409 410 422",
+                "POST typed, required: True, 202 400 409 410 422",
+            ],
+            descriptions.Order(StringComparer.Ordinal));
+    }
+
+    /// <summary>Starts an application, and returns its address.</summary>
+    private async Task<string> StartAsync(Action<WebApplication> map, string? application = null)
+    {
+        var builder = WebApplication.CreateSlimBuilder();
+        builder.Logging.ClearProviders();
+        builder.WebHost.UseUrls("http://127.0.0.1:0");
+        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        builder.AddRedisCoordination().Named(_name);
+        builder.Services.AddEndpointsApiExplorer().AddAntiforgery().AddDataProtection().UseEphemeralDataProtectionProvider();
+        builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);
+        var app = builder.Build();
+        _apps.Add(app);
+        app.Environment.ApplicationName = application ?? app.Environment.ApplicationName;
+        app.UseExceptionHandler(new ExceptionHandlerOptions
+        {
+            ExceptionHandler = context => context.Response.WriteAsync(
+                context.Features.Get<Microsoft.AspNetCore.Diagnostics.IExceptionHandlerFeature>()!.Error.Message),
+        });
+        map(app);
+        await app.StartAsync();
+        if (_apps.Count == 1)
+        {
+            _http.BaseAddress = new Uri(app.Urls.Single());
+        }
+        return app.Urls.Single();
+    }
+
+    private async Task<Reply> PostAsync(string url = "/", string? key = "key", HttpContent? content = null)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Post, url) { Content = content };
+        if (key is not null)
+        {
+            request.Headers.Add("Idempotency-Key", key + _name);
+        }
+        using var response = await _http.SendAsync(request);
+        return new((int)response.StatusCode, await response.Content.ReadAsStringAsync(), response.Content.Headers.ContentType?.MediaType,
+            response.Headers.Location?.ToString());
+    }
+
+    /// <summary>Returns all keys, except the receipts and partition counts, whose number does not grow with the requests.</summary>
+    private async Task<List<string>> KeysAsync()
+    {
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
+        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal)
+            && !key.EndsWith(":partitions", StringComparison.Ordinal))];
+    }
+
+    private sealed record Reply(int Status, string Body, string? Type, string? Location);
+}
+
+[ApiController]
+public sealed class AccountsController(IIdempotentRequest request) : ControllerBase
+{
+    [HttpGet("/accounts/{id}")]
+    public ActionResult<string> Find(string id) => Ok(id);
+
+    [HttpPost("/accounts/{id}"), RequireIdempotencyKey]
+    public async Task<IActionResult> Open(string id) => await request.CommitAsync<IActionResult>(async tx =>
+    {
+        if (await tx.BalanceAsync(id) > 0)
+        {
+            return Conflict();
+        }
+        return CreatedAtAction(nameof(Find), new { id }, new Account(await tx.CreditAsync(id)));
+    });
+
+    [HttpPost("/numbers")]
+    public ActionResult<Guid> Draw() => Ok(Guid.NewGuid());
+}

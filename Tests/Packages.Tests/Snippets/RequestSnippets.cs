@@ -1,0 +1,55 @@
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Mvc;
+
+namespace AspireRedis.Packages.Tests.Snippets;
+
+/// <summary>Contains the code from docs/requests.md.</summary>
+internal static class RequestSnippets
+{
+    public interface IGateway
+    {
+        Task ChargeAsync(decimal amount, string idempotencyKey);
+    }
+
+    public static void Map(WebApplication app)
+    {
+        #region endpoint
+        app.MapPost("/payments", async (Payment payment, IIdempotentRequest request, IGateway gateway) =>
+        {
+            await gateway.ChargeAsync(payment.Amount, idempotencyKey: request.Id);   // At least once.
+            return await request.CommitAsync(async tx =>                             // Once.
+            {
+                var earlier = await tx.GetAsync<Total>(payment.Customer);
+                tx.Set(payment.Customer, new Total((earlier?.Amount ?? 0) + payment.Amount));
+                tx.Set(request.Id, payment);
+                return TypedResults.Created($"/payments/{request.Id}");
+            });
+        }).RequireIdempotencyKey();
+        #endregion
+    }
+
+    #region controller
+    [ApiController]
+    public sealed class SeatsController(IIdempotentRequest request) : ControllerBase
+    {
+        [HttpPost("/seats/{id}"), RequireIdempotencyKey]
+        public async Task<IActionResult> HoldAsync(string id, Seat seat) => await request.CommitAsync<IActionResult>(async tx =>
+        {
+            if (await tx.GetAsync<Seat>(id) is not null)
+            {
+                return Conflict();
+            }
+            tx.Set(id, seat);
+            return Ok();
+        });
+    }
+    #endregion
+
+    public sealed record Payment(string Customer, decimal Amount);
+
+    public sealed record Total(decimal Amount);
+
+    public sealed record Seat(string Holder);
+}

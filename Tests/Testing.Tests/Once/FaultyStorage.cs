@@ -1,0 +1,56 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Testing.Tests.Once;
+
+/// <summary>Loses every eighth commit or its reply, also among the commits that the library makes for itself.</summary>
+[SuppressMessage("Performance", "CA1852", Justification = "DispatchProxy derives from this class.")]
+internal class FaultyStorage : DispatchProxy
+{
+    private readonly Random _random = new(1);
+    private IStorage _storage = null!;
+    private bool _hasPlantedFault;
+
+    /// <param name="services">The services of a host.</param>
+    /// <param name="hasPlantedFault">true if a commit whose reply is lost also loses its marks, as if they were written separately.</param>
+    public static void AddTo(IServiceCollection services, bool hasPlantedFault)
+    {
+        var original = services.Last(service => service.ServiceType == typeof(IStorage) && !service.IsKeyedService);
+        services.AddSingleton(provider =>
+        {
+            var proxy = Create<IStorage, FaultyStorage>();
+            var faulty = (FaultyStorage)proxy;
+            faulty._storage = (IStorage)original.ImplementationFactory!(provider);
+            faulty._hasPlantedFault = hasPlantedFault;
+            return proxy;
+        });
+    }
+
+    protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
+        => args is [Commit { HasChanges: true } commit] ? CommitAsync(commit)
+            : targetMethod!.Invoke(_storage, BindingFlags.DoNotWrapExceptions, null, args, null);
+
+    private async Task<CommitOutcome> CommitAsync(Commit commit)
+    {
+        int luck;
+        lock (_random)
+        {
+            luck = _random.Next(24);
+        }
+        if (luck > 2)
+        {
+            return await _storage.CommitAsync(commit);
+        }
+        if (_hasPlantedFault)
+        {
+            commit.Writes.Keys.Except(commit.Records).ToList().ForEach(key => commit.Writes.Remove(key));
+        }
+        if (luck > 0)
+        {
+            await _storage.CommitAsync(commit);
+        }
+        throw new RedisOutcomeUnknownException(new TimeoutException("The test has lost the commit or its reply."));
+    }
+}

@@ -1,0 +1,245 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.TestHost;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing.Tests.Once;
+
+public sealed class MemoryOnceTests : OnceCases
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    [Fact]
+    public async Task Model_finds_marks_of_events_that_are_not_part_of_their_commit()
+        => Assert.Contains(await RunEventsAsync(hasPlantedFault: true), IsAppliedTwice);
+
+    [Fact]
+    public async Task Model_finds_marks_of_requests_that_are_not_part_of_their_commit()
+        => Assert.Contains(await RunRequestsAsync(hasPlantedFault: true), IsAppliedTwice);
+
+    protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+
+    protected override Task LoseLeasesAsync(string prefix)
+    {
+        _redis.LoseLeases(prefix);
+        return Task.CompletedTask;
+    }
+
+    private static bool IsAppliedTwice(string violation) => violation.Contains(Model.AppliedTwice, StringComparison.Ordinal);
+}
+
+public sealed class RedisOnceTests(RedisFixture redis) : OnceCases, IClassFixture<RedisFixture>
+{
+    protected override void Connect(WebApplicationBuilder builder)
+        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+
+    protected override Task LetTimePassAsync() => Task.CompletedTask;
+
+    protected override Task LoseLeasesAsync(string prefix) => Services.GetRequiredService<RedisDeployment>().Connection.GetDatabase()
+        .ScriptEvaluateAsync("for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end", [], [$"{prefix}*"]);
+}
+
+/// <summary>
+/// Runs generated handlers and endpoints, with other code in each attempt, and compares their effects with the <see cref="Model"/>.
+/// Attempts crash and stall, commits and replies get lost, dead letters are requeued, and duplicates arrive late.
+/// </summary>
+/// <remarks>To search further, set <c>ONCE_SEED</c> to the first seed, such as 1000.</remarks>
+public abstract class OnceCases : IAsyncLifetime
+{
+    private const int Count = 100;
+    private const string Group = "generated";
+
+    // Some writes are thus in the partition of their event, and some are not.
+    private static readonly string s_stream = $"events:requested:{Ledger.Partitions.TagOf(Ledger.PartitionKeys[0])}";
+    private static readonly int s_firstSeed = int.TryParse(Environment.GetEnvironmentVariable("ONCE_SEED"), out var seed) ? seed : 0;
+
+    private readonly List<WebApplication> _hosts = [];
+    private Dictionary<int, Scenario> _scenarios = [];
+
+    /// <summary>Gets the services of the host that has no faults, and runs no generated code.</summary>
+    protected IServiceProvider Services => _hosts[0].Services;
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync()
+    {
+        await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
+        await Task.WhenAll(_hosts.Select(host => host.DisposeAsync().AsTask()));
+    }
+
+    [Fact]
+    public async Task Each_write_of_a_generated_handler_happens_once_or_throws() => AssertNone(await RunEventsAsync());
+
+    [Fact]
+    public async Task Each_write_of_a_generated_endpoint_happens_once_or_throws() => AssertNone(await RunRequestsAsync());
+
+    protected abstract void Connect(WebApplicationBuilder builder);
+
+    /// <summary>Lets retries become due.</summary>
+    protected abstract Task LetTimePassAsync();
+
+    protected abstract Task LoseLeasesAsync(string prefix);
+
+    protected async Task<List<string>> RunEventsAsync(bool hasPlantedFault = false)
+    {
+        await StartAsync(s_firstSeed, hasPlantedFault, redis => redis.AddHandler<Requested, Handler>(Group, group =>
+        {
+            group.MaxDeliveries = 2;
+            // Each stalled attempt occupies a worker until its duplicate has run.
+            group.MaxConcurrency = 2 * Count;
+            group.RetryDelay = TimeSpan.FromMilliseconds(1);
+            group.MaxRetryDelay = TimeSpan.FromMilliseconds(10);
+        }));
+        var groups = Services.GetRequiredService<IConsumerGroups>();
+        // The later rounds are late duplicates.
+        for (var round = 0; round < 3; round++)
+        {
+            await Task.WhenAll(_scenarios.Values.Select(PublishAsync));
+            await Eventually.TrueAsync(async () =>
+            {
+                await Services.GetRequiredService<IDeadLetters>().RequeueAllAsync(s_stream);
+                await LetTimePassAsync();
+                return await groups.DescribeAsync(s_stream, Group) is { Lag: 0, Pending: 0, DeadLetters: 0 };
+            }, "all events are handled");
+        }
+        return await FindViolationsAsync();
+    }
+
+    protected async Task<List<string>> RunRequestsAsync(bool hasPlantedFault = false)
+    {
+        await StartAsync(s_firstSeed + Count, hasPlantedFault, _ => { });
+        foreach (var scenario in _scenarios.Values)
+        {
+            for (var sent = 0; scenario.Responses.Count < 2; sent++)
+            {
+                Assert.True(sent < 50, $"The request never ends. {scenario}");
+                await SendAsync(scenario, _hosts[1]);
+            }
+        }
+        return await FindViolationsAsync();
+    }
+
+    private static void AssertNone(List<string> violations)
+        => Assert.True(violations.Count == 0, $"{violations.Count} violations. The first one: {violations.FirstOrDefault()}");
+
+    private static async Task SendAsync(Scenario scenario, WebApplication host)
+    {
+        using var http = host.GetTestClient();
+        http.DefaultRequestHeaders.Add("Idempotency-Key", $"{scenario.Seed}");
+        try
+        {
+            using var response = await http.PostAsync($"/{(int.IsEvenInteger(scenario.Seed) ? "full" : "brief")}/{scenario.Seed}", null);
+            scenario.Responses.Enqueue(await response.Content.ReadAsStringAsync());
+        }
+        catch (Exception e) when (e is CrashException or InvalidOperationException or CoordinationException or PartitionException)
+        {
+            // The test server passes on what would be status 500.
+        }
+    }
+
+    private async Task StartAsync(int firstSeed, bool hasPlantedFault, Action<RedisCoordinationBuilder> configure)
+    {
+        _scenarios = Enumerable.Range(firstSeed, Count).ToDictionary(seed => seed, seed => new Scenario(seed));
+        for (var number = 0; number < 3; number++)
+        {
+            var builder = WebApplication.CreateEmptyBuilder(new());
+            builder.WebHost.UseTestServer();
+            builder.Services.AddRouting().AddSingleton(this);
+            var redis = builder.AddRedisCoordination()
+                .ConfigureRecord<Ledger>(ledger => ledger.Partitions = Ledger.Partitions)
+                .ConfigureEvent<Requested>(events => events.Stream = s_stream);
+            if (number > 0)
+            {
+                configure(redis);
+            }
+            Connect(builder);
+            if (number > 0)
+            {
+                FaultyStorage.AddTo(builder.Services, hasPlantedFault);
+            }
+            var host = builder.Build();
+            _hosts.Add(host);
+            host.MapPost("/full/{seed}", RespondAsync).RequireIdempotencyKey();
+            host.MapPost("/brief/{seed}", RespondAsync).RequireIdempotencyKey(key => key.ErrorRetentionPeriod = TimeSpan.FromHours(1));
+            await host.StartAsync();
+        }
+    }
+
+    private Task PublishAsync(Scenario scenario) => Services.GetRequiredService<IEventPublisher>()
+        .PublishAsync(new Requested(scenario.Seed), new() { EventId = $"{scenario.Seed}", IsRepeatable = true });
+
+    private async Task<IResult> RespondAsync(int seed, IIdempotentRequest request, IRedisStore store)
+    {
+        var scenario = _scenarios[seed];
+        await scenario.RunAsync(store, new RequestAttempt(this, scenario, request));
+        var time = scenario.Now();
+        scenario.Returns.Enqueue(time);
+        return Results.Text($"refused at {time}", statusCode: StatusCodes.Status409Conflict);
+    }
+
+    private async Task<List<string>> FindViolationsAsync()
+    {
+        List<string> violations = [];
+        var store = Services.GetRequiredService<IRedisStore>();
+        foreach (var scenario in _scenarios.Values)
+        {
+            var ledgers = await Task.WhenAll(Ledger.PartitionKeys.Select((_, n) => store.GetAsync<Ledger>(scenario.LedgerOf(n))));
+            List<int> effects = [.. ledgers.SelectMany(ledger => ledger?.Calls ?? [])];
+            violations.AddRange(Model.FindViolations(scenario, effects)
+                .Select(violation => $"{violation}. Effects: {string.Join(' ', effects)}. {scenario}"));
+        }
+        // Programs that never reach these outcomes would prove nothing.
+        var outcomes = _scenarios.Values.SelectMany(scenario => scenario.Calls).Select(call => call.Failure ?? $"{call.IsApplied}");
+        Assert.Superset(new HashSet<string> { "True", "False", nameof(PartitionException), nameof(RedisOutcomeUnknownException) },
+            outcomes.ToHashSet());
+        return violations;
+    }
+
+    public sealed class Handler(OnceCases test, IRedisStore store) : IEventHandler<Requested>
+    {
+        public Task HandleAsync(Requested message, EventContext context, CancellationToken cancellationToken)
+        {
+            var scenario = test._scenarios[message.Seed];
+            return scenario.RunAsync(store, new EventAttempt(test, scenario, context));
+        }
+    }
+
+    private sealed class EventAttempt(OnceCases test, Scenario scenario, EventContext context) : IAttempt
+    {
+        public Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> function) => context.OnceAsync(name, function);
+
+        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function) => await context.CommitAsync(function);
+
+        public async Task RunDuplicateAsync()
+        {
+            var ended = scenario.EndedAttempts;
+            await test.PublishAsync(scenario);
+            await Eventually.TrueAsync(() => scenario.EndedAttempts > ended, "the duplicate has run");
+        }
+    }
+
+    private sealed class RequestAttempt(OnceCases test, Scenario scenario, IIdempotentRequest request) : IAttempt
+    {
+        public Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> function) => request.OnceAsync(name, function);
+
+        public async Task<bool?> CommitAsync(Func<IRedisTransaction, Task<string>> function)
+        {
+            // With this status, a commit that changes nothing is stored only briefly.
+            await request.CommitAsync(async tx => Results.Text(await function(tx), statusCode: StatusCodes.Status409Conflict));
+            return null;
+        }
+
+        public async Task RunDuplicateAsync()
+        {
+            await test.LoseLeasesAsync("idempotency-lock:");
+            await SendAsync(scenario, test._hosts[2]);
+        }
+    }
+}

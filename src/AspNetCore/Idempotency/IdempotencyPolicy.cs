@@ -1,0 +1,54 @@
+using System.Runtime.CompilerServices;
+using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.AspNetCore.Routing.Matching;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.AspNetCore.Idempotency;
+
+/// <summary>Wraps each endpoint that requires a key when routing selects it, so that an application needs no middleware.</summary>
+internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
+{
+    private readonly ConditionalWeakTable<RouteEndpoint, RouteEndpoint> _wrapped = [];
+
+    // Other policies can replace endpoints too.
+    public override int Order => int.MaxValue;
+
+    /// <summary>Returns the options for the requests of an endpoint; null if they need no key.</summary>
+    public static IdempotencyOptions? OptionsOf(EndpointMetadataCollection metadata)
+        => metadata.GetMetadata<RequireIdempotencyKeyAttribute>()?.Options ?? metadata.GetMetadata<IdempotencyOptions>();
+
+    public static bool IsSafe(string method) => HttpMethods.IsGet(method) || HttpMethods.IsHead(method) || HttpMethods.IsOptions(method);
+
+    public bool AppliesToEndpoints(IReadOnlyList<Endpoint> endpoints)
+        => ContainsDynamicEndpoints(endpoints) || endpoints.Any(endpoint => OptionsOf(endpoint.Metadata) is not null);
+
+    public Task ApplyAsync(HttpContext httpContext, CandidateSet candidates)
+    {
+        if (IsSafe(httpContext.Request.Method))
+        {
+            return Task.CompletedTask;
+        }
+        for (var i = 0; i < candidates.Count; i++)
+        {
+            if (candidates.IsValidCandidate(i) && candidates[i].Endpoint is RouteEndpoint endpoint)
+            {
+                candidates.ReplaceEndpoint(i, _wrapped.GetValue(endpoint, Wrap), candidates[i].Values);
+            }
+        }
+        return Task.CompletedTask;
+    }
+
+    private static RouteEndpoint Wrap(RouteEndpoint endpoint)
+    {
+        if (OptionsOf(endpoint.Metadata) is not { } options || endpoint.RequestDelegate is not { } next)
+        {
+            return endpoint;
+        }
+        options.Validate();
+        return new RouteEndpoint(
+            context => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options),
+            endpoint.RoutePattern, endpoint.Order, endpoint.Metadata, endpoint.DisplayName);
+    }
+}
