@@ -179,9 +179,7 @@ public abstract class OnceCases : IAsyncLifetime
     {
         var scenario = _scenarios[seed];
         await scenario.RunAsync(store, new RequestAttempt(this, scenario, request));
-        var time = scenario.Now();
-        scenario.Returns.Enqueue(time);
-        return Results.Text($"refused at {time}", statusCode: StatusCodes.Status409Conflict);
+        return Results.Text($"refused at {scenario.Now()}", statusCode: StatusCodes.Status409Conflict);
     }
 
     private async Task<List<string>> FindViolationsAsync()

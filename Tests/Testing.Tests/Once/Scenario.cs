@@ -57,7 +57,7 @@ internal sealed class Scenario
     /// <summary>Gets the bodies of the responses that the client has received, except those that ask for a retry.</summary>
     public ConcurrentQueue<string> Responses { get; } = [];
 
-    /// <summary>Gets the times at which endpoints have returned, after which the library may end the request.</summary>
+    /// <summary>Gets the times at which attempts have returned, after which the library may end the event or request.</summary>
     public ConcurrentQueue<int> Returns { get; } = [];
 
     public int EndedAttempts => Volatile.Read(ref _ended);
@@ -75,6 +75,7 @@ internal sealed class Scenario
         try
         {
             await RunAsync(_programs.ElementAtOrDefault(number - 1));
+            Returns.Enqueue(Now());
         }
         finally
         {

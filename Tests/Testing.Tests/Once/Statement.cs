@@ -10,18 +10,21 @@ internal abstract record Statement
     /// <param name="partition">The partition that most writes of all attempts use.</param>
     public static Statement Generate(Random random, int partition)
     {
-        var ending = random.Next(10) switch
+        Statement[] ending = random.Next(10) switch
         {
-            < 3 => [new Crash()],
+            < 4 => [new Crash()],
             < 7 => [new Commit(Partition(), HasChanges: random.Next(4) > 0), Next(depth: 0)],
-            < 8 => [new Stall(), new Commit(Partition(), HasChanges: true)],
-            _ => Array.Empty<Statement>(),
+            < 9 => [new Stall(), new Commit(Partition(), HasChanges: true)],
+            _ => [],
         };
         return new Sequence([.. Several(depth: 2), .. ending]);
 
-        int Partition() => random.Next(8) == 0 ? random.Next(Ledger.PartitionKeys.Length) : partition;
+        int Partition() => random.Next(3) == 0 ? random.Next(Ledger.PartitionKeys.Length) : partition;
 
         Statement[] Several(int depth) => [.. Enumerable.Range(0, random.Next(1, 4)).Select(_ => Next(depth))];
+
+        Statement FailThenRetry(string name)
+            => new Sequence([new Catch(new Named(name, Partition(), Throws: true)), new Named(name, random.Next(2))]);
 
         Statement Next(int depth) => random.Next(depth == 0 ? 12 : 20) switch
         {
@@ -30,7 +33,7 @@ internal abstract record Statement
             7 => new Catch(new Undeclared(Partition())),
             8 => new Catch(new Commit(Partition(), HasChanges: true)),
             9 => new Stall(),
-            10 => new Catch(new Named(s_names[random.Next(s_names.Length)], Partition(), Throws: true)),
+            10 => FailThenRetry(s_names[random.Next(s_names.Length)]),
             11 => new Crash(),
             < 14 => new Loop(random.GetItems(s_names, 3), Partition()),
             < 16 => new Branch(partition, Next(depth - 1), Next(depth - 1)),
