@@ -3,6 +3,7 @@ using AspireRedis.Harness;
 using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
@@ -144,6 +145,34 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         });
 
         Assert.Equal((500, 0), ((await PostAsync(content: new StringContent("10"))).Status, _runs));
+    }
+
+    [Fact]
+    public async Task Error_page_in_an_idempotent_group_does_not_need_a_key_of_its_own()
+    {
+        await StartAsync(app =>
+        {
+            app.UseExceptionHandler("/error");
+            var group = app.MapGroup("").RequireIdempotencyKey();
+            group.MapPost("/", string () => throw new FormatException());
+            group.MapPost("/error", () => "sorry");
+        });
+
+        Assert.Equal("sorry", (await PostAsync()).Body);
+    }
+
+    [Fact]
+    public async Task Named_write_after_the_start_of_a_stream_throws()
+    {
+        await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, HttpResponse response) =>
+        {
+            response.ContentType = "text/event-stream";
+            await response.Body.FlushAsync();
+            var failure = await Record.ExceptionAsync(() => request.OnceAsync("late", tx => tx.CreditAsync("a")));
+            await response.WriteAsync($"{failure?.GetType().Name}");
+        }).RequireIdempotencyKey());
+
+        Assert.Equal(nameof(InvalidOperationException), (await PostAsync()).Body);
     }
 
     [Fact]
@@ -334,8 +363,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         app.Environment.ApplicationName = application ?? app.Environment.ApplicationName;
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
-            ExceptionHandler = context => context.Response.WriteAsync(
-                context.Features.Get<Microsoft.AspNetCore.Diagnostics.IExceptionHandlerFeature>()!.Error.Message),
+            ExceptionHandler = context => context.Response.WriteAsync(context.Features.Get<IExceptionHandlerFeature>()!.Error.Message),
         });
         map(app);
         await app.StartAsync();

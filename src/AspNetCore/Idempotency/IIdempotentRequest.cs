@@ -39,7 +39,7 @@ public interface IIdempotentRequest
     /// <param name="cancellationToken">The token to monitor for cancellation requests. The write may still take effect.</param>
     /// <returns>true if this call has applied the write; false if an earlier one has, or if the request has already ended.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The endpoint lacks <c>RequireIdempotencyKey</c>, or has already made its final commit.
+    /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a response.
     /// </exception>
     /// <inheritdoc cref="CommitAsync" path="/exception[2]"/>
     Task<bool> OnceAsync(

@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination;
+using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Routing.Matching;
@@ -26,7 +27,10 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
 
     public Task ApplyAsync(HttpContext httpContext, CandidateSet candidates)
     {
-        if (IsSafe(httpContext.Request.Method))
+        // An error page runs within a request that has already used its key.
+        var isErrorPage = httpContext.Features.Get<IExceptionHandlerFeature>() is not null
+            || httpContext.Features.Get<IStatusCodeReExecuteFeature>() is not null;
+        if (isErrorPage || IsSafe(httpContext.Request.Method))
         {
             return Task.CompletedTask;
         }

@@ -88,9 +88,10 @@ internal sealed class RequestAttempt(
     public Task<bool> OnceAsync(
         string name, Func<IRedisTransaction, Task> function, TransactionOptions? transaction, CancellationToken cancellationToken)
     {
-        if (_final is not null)
+        if (_final is not null || _isPassingThrough)
         {
-            throw new InvalidOperationException($"The write '{name}' comes after the request's final commit. Make it earlier.");
+            throw new InvalidOperationException($"The named write '{name}' follows the final commit or the start of a stream, which "
+                + "has ended the request. Make the write earlier.");
         }
         _mayHaveChanges = true;
         return work.OnceAsync(name, function, transaction, cancellationToken);
