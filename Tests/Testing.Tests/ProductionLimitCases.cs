@@ -187,7 +187,8 @@ public abstract class ProductionLimitCases : TestHosts
         RedisCoordinationBuilder Share(RedisCoordinationBuilder redis)
         {
             redis.Services.AddSingleton(Notes);
-            return redis.ConfigureEvent<Credited>(events => events.Stream = Stream).ConfigureEvent<Audited>(events => events.Stream = Stream)
+            return redis.ConfigureEvent<Credited>(events => events.Stream = Stream)
+                .ConfigureEvent<Audited>(events => events.Stream = Stream)
                 .AddHandler<Credited, Handler>("bank", group => group.MinIdle = s_brief);
         }
     }
@@ -227,6 +228,20 @@ public abstract class ProductionLimitCases : TestHosts
 
         await Assert.ThrowsAsync<PartitionException>(() => DeadLetters.CountAsync(Stream));
         await Assert.ThrowsAsync<PartitionException>(() => Groups.DescribeAsync(Stream, "bank"));
+    }
+
+    [Fact]
+    public async Task Group_that_was_deleted_continues_in_a_later_epoch()
+    {
+        await StartAsync();
+        await PublishAsync(new Credited("ann"));
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.RestartAsync(Stream, "bank", StartPosition.Beginning);
+
+        await Groups.DeleteAsync(Stream, "bank");
+        await StartHandlerAsync();
+
+        await SoonAsync(() => Assert.Equal(2, Assert.Single(Deliveries).Context.Epoch));
     }
 
     [Fact]

@@ -57,6 +57,45 @@ public sealed class ProvokedFaultTests : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    public async Task Handler_fails_after_each_write_and_only_repeatable_ones_repeat(bool writesToOtherPartition)
+    {
+        OnEvent = async (_, context, token) =>
+        {
+            await NoteFailureAsync("named", context.OnceAsync("named", tx => AddOneAsync(tx, "named"), token));
+            await NoteFailureAsync("repeatable",
+                Store.TransactAsync(tx => AddOneAsync(tx, "repeatable"), new() { IsRepeatable = true }, token));
+            await NoteFailureAsync("final", context.CommitAsync(tx => AddOneAsync(tx, "final"), token));
+        };
+        await StartAsync(redis => redis.ConfigureRecord<Account>(record => record.Partitions = writesToOtherPartition ? s_four : null)
+            .AddHandler<Credited, Handler>("bank", group => group.MaxDeliveries = 1));
+        _redis.FailAfterEachWrite = true;
+
+        await Events.PublishAsync(new Credited("ann"));
+        await _redis.WaitUntilIdleAsync();
+
+        Assert.Equal(["named", "repeatable", "final"], Notes.Distinct());
+        Assert.Equal((1, 1), (await BalanceAsync("named"), await BalanceAsync("final")));
+        Assert.True(await BalanceAsync("repeatable") > 1);
+        Assert.True(await Get<IConsumerGroups>().DescribeAsync(Stream, "bank") is { Pending: 0, DeadLetters: 0 });
+
+        static async Task AddOneAsync(IRedisTransaction tx, string id)
+            => tx.Set(id, new Account(((await tx.GetAsync<Account>(id))?.Balance ?? 0) + 1));
+
+        // Notes only failures that follow the write itself, and not one of the library's own.
+        async Task NoteFailureAsync(string id, Task write)
+        {
+            await write.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            if (write.IsFaulted && await BalanceAsync(id) is not null)
+            {
+                Notes.Enqueue(id);
+            }
+            await write;
+        }
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     public async Task Advancing_wakes_a_handler_at_the_end_of_each_delay(bool isCancellable)
     {
         var start = _redis.Clock.GetUtcNow();

@@ -34,6 +34,15 @@ public sealed class InMemoryRedis
     public TimeSpan DuplicateDelay { get => State.DuplicateDelay; set => State.DuplicateDelay = value; }
 
     /// <summary>
+    /// Gets or sets a value indicating whether an event's handler fails once after each of its transactions. The default is false.
+    /// </summary>
+    /// <remarks>
+    /// The transaction commits, and then throws a <see cref="RedisOutcomeUnknownException"/>. The retry starts at once, and gets one write
+    /// further. The library's own writes count too, so do not rely on the number of attempts.
+    /// </remarks>
+    public bool FailAfterEachWrite { get => State.FailAfterEachWrite; set => State.FailAfterEachWrite = value; }
+
+    /// <summary>
     /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a conflict. The default
     /// is false.
     /// </summary>

@@ -82,6 +82,7 @@ internal sealed class MemoryConsumer(
         open.HasStarted = true;
         open.IsRunning = true;
         var work = new RunningWork(state, options.HandlerTimeout);
+        var earlierFaults = open.ProvokedFaults;
         var isSkipped = stream.IsShared && !group.Handles(open.Entry);
         _running[work] = Background.Run(async () =>
         {
@@ -100,6 +101,11 @@ internal sealed class MemoryConsumer(
                     {
                         state.ExpireMarks(handled, options.DeduplicationPeriod);
                     }
+                }
+                else if (open.ProvokedFaults > earlierFaults && RedisFailure.IsOutage(failure))
+                {
+                    // A test should not have to advance its clock for each write.
+                    open.RetryAt = state.Now;
                 }
             });
         });
@@ -156,6 +162,7 @@ internal sealed class MemoryConsumer(
                 Event = route.Decode(entry.Fields),
                 IsGivingUp = open.GivenUp is not null,
                 IsRepeated = open.IsRepeated,
+                FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             };
             var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
                 : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
@@ -167,6 +174,21 @@ internal sealed class MemoryConsumer(
         {
             return e is StreamDecodeException && open.GivenUp is not null ? null : e;
         }
+    }
+
+    /// <summary>Returns a function that loses the reply to one write. Each attempt gets one write further than the previous one.</summary>
+    private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)
+    {
+        var writesLeft = open.ProvokedFaults + 1;
+        return () =>
+        {
+            if (Interlocked.Decrement(ref writesLeft) != 0)
+            {
+                return null;
+            }
+            open.ProvokedFaults++;
+            return new RedisOutcomeUnknownException(new TimeoutException("The test has set FailAfterEachWrite."));
+        };
     }
 
     /// <summary>Records the outcome of a call. Returns false if the entry needs another one.</summary>
@@ -219,6 +241,7 @@ internal sealed class MemoryConsumer(
         }
         open.GivenUp = (DeliveryRules.ReasonFor(failure, open.Failures + 1), failure, open.Deliveries);
         open.Failures = 0;
+        open.ProvokedFaults = 0;
         open.WasHandled = false;
         return false;
     }

@@ -44,6 +44,7 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
 }
 
 /// <summary>The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.</summary>
+[System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
 internal sealed class SharedLimits
 {
     private readonly Lock _lock = new();

@@ -31,6 +31,8 @@ internal sealed class MemoryState
 
     public TimeSpan DuplicateDelay { get; set; }
 
+    public bool FailAfterEachWrite { get; set; }
+
     public bool RunTransactionsTwice { get; set; }
 
     public List<Type> RepliesToLose { get; } = [];

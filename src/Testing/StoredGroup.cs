@@ -39,6 +39,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public int Interruptions { get; set; }
 
+    /// <summary>Gets or sets the number of attempts that <see cref="InMemoryRedis.FailAfterEachWrite"/> has made fail.</summary>
+    public int ProvokedFaults { get; set; }
+
     public (string Reason, Exception Cause, long Deliveries)? GivenUp { get; set; }
 
     public long Deliveries => GivenUp?.Deliveries ?? Failures + (WasHandled ? 2 : 1);

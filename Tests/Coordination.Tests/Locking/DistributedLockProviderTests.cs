@@ -25,7 +25,7 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
         await using (await mine.AcquireAsync())
         {
             Assert.Null(other.TryAcquire());
-            Assert.Throws<LeaseNotAcquiredException>(() => other.Acquire(s_short));
+            Assert.Throws<TimeoutException>(() => other.Acquire(s_short));
             Assert.IsAssignableFrom<TimeoutException>(await Record.ExceptionAsync(async () => await other.AcquireAsync(s_short)));
         }
         using (other.Acquire())

@@ -36,6 +36,9 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets the lease that each write in the lease's own partition checks; null if there is none.</summary>
     public ILease? Fence { get; init; }
 
+    /// <summary>Gets a function that returns an exception for a write that has committed, or null. Only tests in memory set it.</summary>
+    public Func<Exception?>? FaultAfterWrite { get; init; }
+
     /// <summary>Gets a value indicating whether a full Redis accepts the writes, because memory is freed only when the work ends.</summary>
     public virtual bool MayExceedMemory => false;
 

@@ -164,7 +164,8 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
     public void Complete()
     {
         _run!.Transaction.EndSpans(isSent: true);
-        End(_run.Error);
+        var hasWritten = _run.Error is null && _run.Transaction.HasChanges;
+        End(hasWritten ? Work?.FaultAfterWrite?.Invoke() : _run.Error);
     }
 
     /// <summary>Discards a run that was not committed.</summary>
