@@ -88,6 +88,22 @@ public sealed class EventTests
     }
 
     [Fact]
+    public async Task Edit_after_a_named_write_needs_a_confirmation()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new MailRequested("1", "Invoice"));
+        var id = Assert.Single(await host.EventsAsync("dead")).Text("id");
+        var changes = new { orderId = "2" };
+
+        var problem = await host.ActAsync("dead-letters/requeue", new { stream = Mails, id, changes }, HttpStatusCode.Conflict);
+
+        Assert.Contains("named write", problem.Text("detail"), StringComparison.Ordinal);
+        Assert.Single(await host.EventsAsync("dead"));
+        await host.ActAsync("dead-letters/requeue", new { stream = Mails, id, changes, isConfirmed = true });
+        await Eventually.TrueAsync(() => !host.Mailer.Sent.IsEmpty, "the email is sent");
+    }
+
+    [Fact]
     public async Task Hidden_values_are_neither_shown_nor_found()
     {
         await using var host = await StartAsync();

@@ -14,7 +14,7 @@ public sealed partial class LayerTests
     {
         ["src/Coordination"] =
         [
-            "Diagnostics < Connection < Durability < Locking < Partitioning < Deduplication < Streams",
+            "Diagnostics < Connection < Durability < Locking < Partitioning < Once < Streams",
             "Streams < PubSub < Transactions < Jobs",
             "Locking < Commands",
             "Locking < RateLimiting < Streams",

@@ -131,23 +131,6 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Transaction_of_a_handler_commits_once_despite_retries_and_duplicates()
-    {
-        OnEvent = async (_, context, _) =>
-        {
-            await CreditAsync();
-            Assert.Equal(3, context.DeliveryCount);
-        };
-        await StartHandlerAsync(group => group.RetryDelay = s_brief);
-
-        await Events.PublishAsync(new Credited("ann"), new() { EventId = "7" });
-        await Events.PublishAsync(new Credited("ann"), new() { EventId = "7" });
-
-        await SoonAsync(async () => Assert.Equal((6, 0), (Deliveries.Count, (await Groups.DescribeAsync(Stream, "bank"))!.Pending)));
-        Assert.Equal(1, await BalanceAsync());
-    }
-
-    [Fact]
     public async Task Retry_delays_only_the_events_with_the_same_ordering_key()
     {
         OnEvent = (credited, _, _) => credited is ("ann", 1) ? throw new IOException() : Task.CompletedTask;
@@ -163,11 +146,11 @@ public abstract class ConformanceCases : TestHosts
     [Fact]
     public async Task Postponed_deliveries_and_outages_do_not_count()
     {
-        OnEvent = (_, _, _) => Deliveries.Count switch
+        OnEvent = (_, context, _) => Deliveries.Count switch
         {
             1 => throw new RetryLaterException(s_brief),
             2 => throw new RedisOutcomeUnknownException(new TimeoutException()),
-            _ => CreditAsync(),
+            _ => CreditAsync(context),
         };
         await StartHandlerAsync(group => (group.MaxDeliveries, group.RetryDelay) = (1, s_brief));
 
@@ -205,7 +188,7 @@ public abstract class ConformanceCases : TestHosts
     public async Task Dead_letters_are_paged_filtered_deleted_and_requeued_for_their_group()
     {
         OnEvent = (credited, context, _)
-            => context.Group == "bank" ? throw new PermanentFailureException(credited.AccountId) : CreditAsync();
+            => context.Group == "bank" ? throw new PermanentFailureException(credited.AccountId) : CreditAsync(context);
         await StartHandlerAsync(group => group.MaxConcurrency = 1);
         await StartAsync(redis => redis.AddHandler<Credited, Handler>("other"));
         await Store.WriteAsync(tx => Array.ForEach(["ann", "bob", "cy"], id => tx.Publish(new Credited(id))));
@@ -220,7 +203,7 @@ public abstract class ConformanceCases : TestHosts
         Assert.Equal(last.EntryId, (await DeadLetters.FindAsync(Stream, last.Id))!.EntryId);
         Assert.Equal((true, null), (await DeadLetters.DeleteAsync(Stream, last.Id), await DeadLetters.RequeueAsync(Stream, last.Id)));
 
-        OnEvent = (_, _, _) => CreditAsync();
+        OnEvent = (_, context, _) => CreditAsync(context);
         Deliveries.Clear();
         Assert.Equal(2, (await DeadLetters.RequeueAllAsync(Stream)).Count);
 
@@ -268,7 +251,7 @@ public abstract class ConformanceCases : TestHosts
     [Fact]
     public async Task Restarted_group_handles_its_events_again_in_a_new_epoch()
     {
-        OnEvent = (_, _, _) => CreditAsync();
+        OnEvent = (_, context, _) => CreditAsync(context);
         await StartHandlerAsync();
         await Events.PublishAsync(new Credited("ann"));
         await SoonAsync(async () => Assert.Equal(1, await BalanceAsync()));

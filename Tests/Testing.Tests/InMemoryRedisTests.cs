@@ -45,8 +45,9 @@ public sealed class InMemoryRedisTests : TestHosts
     [Fact]
     public async Task Wait_covers_jobs_and_all_work_that_they_cause()
     {
-        OnJob = token => Events.PublishAsync(new Credited("ann", 50), token);
-        OnEvent = (credited, _, token) => credited.Amount > 1 ? Events.PublishAsync(credited with { Amount = credited.Amount - 1 }, token)
+        OnJob = token => Events.PublishAsync(new Credited("ann", 50), new() { IsRepeatable = true }, token);
+        OnEvent = (credited, context, token) => credited.Amount > 1
+            ? context.CommitAsync(tx => tx.Publish(credited with { Amount = credited.Amount - 1 }), token)
             : Get<IChannels>().SendAsync(new Audited("done"), token);
         await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *")
             .AddHandler<Credited, Handler>("bank").AddChannelHandler<Audited, Handler>());
@@ -135,7 +136,7 @@ public sealed class InMemoryRedisTests : TestHosts
     [Fact]
     public async Task Duplicates_reach_the_handler_but_not_its_transaction()
     {
-        OnEvent = (_, _, _) => CreditAsync();
+        OnEvent = (_, context, _) => CreditAsync(context);
         await StartHandlerAsync();
         Redis.DeliverEventsTwice = true;
         await Events.PublishAsync(new Credited("ann"));

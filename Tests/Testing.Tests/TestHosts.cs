@@ -69,8 +69,13 @@ public abstract class TestHosts : IAsyncLifetime
 
     protected async Task<long?> BalanceAsync(string id = "ann") => (await Store.GetAsync<Account>(id))?.Balance;
 
-    protected Task CreditAsync(IRedisStore? store = null, TransactionOptions? options = null) => (store ?? Store).TransactAsync(
-        async tx => tx.Set("ann", new Account(((await tx.GetAsync<Account>("ann"))?.Balance ?? 0) + 1)), options);
+    protected Task CreditAsync(IRedisStore? store = null, TransactionOptions? options = null)
+        => (store ?? Store).TransactAsync(tx => CreditAsync(tx), options);
+
+    protected static Task CreditAsync(EventContext context) => context.CommitAsync(tx => CreditAsync(tx));
+
+    protected static async Task CreditAsync(IRedisTransaction tx, string id = "ann", long amount = 1)
+        => tx.Set(id, new Account(((await tx.GetAsync<Account>(id))?.Balance ?? 0) + amount));
 
     public sealed class Handler(TestHosts test) : IEventHandler<Credited>, IGiveUpHandler<Credited>, IChannelHandler<Audited>, IRecurringJob
     {

@@ -90,5 +90,5 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
 
     internal static RunningGroup<Numbered> Run(TestClient client, TestTopic<Numbered> topic)
         => new(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3) },
-            (message, token) => Progress.AdvanceAsync(client.StoreOf(topic), message.Value, token));
+            (message, token) => Progress.AdvanceAsync(message.Context, message.Value, token));
 }

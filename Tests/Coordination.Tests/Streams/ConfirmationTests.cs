@@ -105,7 +105,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var topic = Numbered.Topic($"durable-batch-{hasLast}");
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
-        { Handlers = new SemaphoreSlim(1) };
+        { Marks = client.MarksOf(topic), Handlers = new SemaphoreSlim(1) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         var batch = new InFlightEntries(TimeProvider.System, 10).Add(
             [.. Enumerable.Range(1, 3).Select(n => new StreamEntryReply($"1-{n}", [new("event_id", $"event-{n}")], 1))], readFrom);
@@ -130,7 +130,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var topic = Numbered.Topic("{durable-returned}");
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
-        { Handlers = new SemaphoreSlim(1) };
+        { Marks = client.MarksOf(topic), Handlers = new SemaphoreSlim(1) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         await client.PublishAsync(topic, new Numbered(1), "event-1");
         var lost = await client.Database.StreamRangeAsync(topic.Key);
@@ -162,7 +162,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         var (topic, clock) = (Numbered.Topic("{durable-paused}"), new FakeTimeProvider());
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             clock, NullLogger.Instance)
-        { Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", lease) };
+        { Marks = client.MarksOf(topic), Handlers = new SemaphoreSlim(1), Fence = new PartitionFence("paused-fence", lease) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         await client.AppendNumbersAsync(topic.Name, 0, 2);
         var batch = new InFlightEntries(clock, 10).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
@@ -184,7 +184,7 @@ public sealed class ConfirmationTests(ConfirmationTests.Pair redis) : IClassFixt
         string id = (await client.Database.StreamAddAsync(topic.Key, topic.Encode(new Numbered(1), "event-1")))!;
         var group = new GroupContext(client.Deployment, topic.Part, "c", new() { Group = "g", Durability = Durability.Replica },
             TimeProvider.System, NullLogger.Instance)
-        { Handlers = new SemaphoreSlim(1) };
+        { Marks = client.MarksOf(topic), Handlers = new SemaphoreSlim(1) };
         var confirmer = new EventConfirmer(group, writer, null!);
 
         var results = await Task.WhenAll(

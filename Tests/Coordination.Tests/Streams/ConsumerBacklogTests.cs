@@ -30,7 +30,8 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         // Each handler publishes a second event, whose handler fails.
         await using var group = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", DeleteHandled = true, Durability = Durability.Replica },
-            (message, _) => message.Value.Number < 10 ? client.PublishAsync(topic, new Numbered(message.Value.Number + 10))
+            (message, token) => message.Value.Number < 10
+                ? message.Context.CommitAsync(tx => tx.Publish(new Numbered(message.Value.Number + 10)), token)
                 : throw new PermanentFailureException("no"));
 
         await Eventually.TrueAsync(async () => await groups.DescribeAsync("full", "g") is { DeadLetters: 10, Pending: 0 }, "all events are finished");
@@ -45,11 +46,11 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
 
     [Fact]
     public Task Full_server_is_drained_by_a_handler_that_writes_a_new_type()
-        => DrainAsync(new() { Group = "g" }, store => store.WriteAsync(tx => tx.Set("a", new Numbered(1))));
+        => DrainAsync(new() { Group = "g" }, context => context.CommitAsync(tx => tx.Set("a", new Numbered(1))));
 
     [Fact]
     public Task Full_server_is_drained_by_a_handler_whose_transaction_needs_a_lock()
-        => DrainAsync(new() { Group = "g" }, store => store.WriteAsync(tx => tx.Delete<Numbered>("a"), new() { Locks = ["lock:a"] }));
+        => DrainAsync(new() { Group = "g" }, context => context.CommitAsync(tx => tx.Delete<Numbered>("a"), new() { Locks = ["lock:a"] }));
 
     [Fact]
     public async Task Overdue_events_count_as_lag_and_can_be_listed()
@@ -152,18 +153,17 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     }
 
     /// <summary>Fills a server, and waits until a group has handled all its events.</summary>
-    private static async Task DrainAsync(ConsumerGroupOptions options, Func<IRedisStore, Task> handleAsync)
+    private static async Task DrainAsync(ConsumerGroupOptions options, Func<EventContext, Task> handleAsync)
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         var topic = Numbered.Topic("{full}");
-        var store = client.StoreOf(topic);
         await client.PublishAsync(topic, new Numbered(0));
         await client.AppendNumbersAsync("{full}", 1, 19);
         await client.Groups.CreateAsync("{full}", "g", StartPosition.Beginning);
         await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
 
-        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) => handleAsync(store));
+        await using var group = new RunningGroup<Numbered>(client, topic, options, (message, _) => handleAsync(message.Context));
 
         await Eventually.TrueAsync(
             async () => await client.Groups.DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 }, "all are handled");

@@ -96,36 +96,6 @@ public sealed class DivergedPrimaryTests
         }
     }
 
-    [Fact]
-    public async Task A_commit_for_a_lost_event_does_not_acknowledge_the_one_that_has_its_id_now()
-    {
-        const string Stream = "{diverged}";
-        await using var own = await OwnServers.StartAsync();
-        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
-        await AppendAsync(client, Stream, new Numbered(3));
-        await client.Database.ReadWithoutAcknowledgingAsync(Stream, "g", "c", 1);
-
-        await CommitAsync("event-2");
-        Assert.Equal(1, await client.Database.PendingAsync(Stream, "g"));
-        await CommitAsync("event-3");
-        Assert.Equal(0, await client.Database.PendingAsync(Stream, "g"));
-
-        async Task CommitAsync(string eventId)
-        {
-            var context = new EventContext(eventId) { Group = "g", Stream = Stream, EntryId = Id };
-            var (delivery, hasReturned) =
-                (new Delivery(Stream, new Numbered(0), context, new()) { Deployment = client.Deployment }, NewGate());
-            using var steps = delivery.Enter();
-            delivery.HandlerTask = client.StoreOf(Numbered.Topic(Stream)).TransactAsync(async tx =>
-            {
-                await hasReturned.Task;
-                tx.Publish(new Numbered(4));
-            });
-            hasReturned.SetResult();
-            await delivery.HandlerTask;
-        }
-    }
-
     private static Task<RedisValue> AppendAsync(TestClient client, string stream, Numbered value)
         => client.Database.StreamAddAsync(stream, Numbered.Topic(stream).Encode(value, $"event-{value.Number}"), Id);
 

@@ -36,13 +36,12 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
         async Task<int> CountAsync(long epoch)
             => (await Task.WhenAll(Enumerable.Range(0, 10).Select(digit => store.GetAsync<Progress>($"{digit}/{epoch}")))).Sum(p => p?.Count ?? 0);
 
-        // The subject of the step is the same in each epoch.
         RunningGroup<Numbered> Run() => new(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(5) },
-            (message, token) => store.TransactAsync(async tx =>
+            (message, token) => message.Context.CommitAsync(async tx =>
             {
                 var id = $"{message.Value.Number % 10}/{message.Context.Epoch}";
                 tx.Set(id, new Progress(1 + ((await tx.GetAsync<Progress>(id))?.Count ?? 0)));
-            }, new() { Step = "count" }, token));
+            }, token));
     }
 
     [Fact]

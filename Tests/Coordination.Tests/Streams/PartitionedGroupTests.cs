@@ -62,7 +62,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         ServiceProcess Start() => PuppetProcess.Start("partitions", [own.ConnectionString, "history", "8", "1500"]);
 
         RunningGroup<Numbered> Run()
-            => new(client, topic, Options(), (message, token) => Progress.AdvanceAsync(client.StoreOf(topic), message.Value, token));
+            => new(client, topic, Options(), (message, token) => Progress.AdvanceAsync(message.Context, message.Value, token));
 
         async Task<int> LowestEffectAsync()
         {
@@ -191,7 +191,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
             }
             try
             {
-                await Progress.AdvanceAsync(client.StoreOf(topic), message.Value, CancellationToken.None);
+                await Progress.AdvanceAsync(message.Context, message.Value, CancellationToken.None);
             }
             catch (LeaseLostException e)
             {

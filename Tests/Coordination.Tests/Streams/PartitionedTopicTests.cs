@@ -55,7 +55,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
         await using var group = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(10) },
             (message, token) => message.Value.Number < 10 ? throw new InvalidOperationException("the first of each key")
-                : Progress.AdvanceAsync(client.StoreOf(topic), message.Value, token));
+                : Progress.AdvanceAsync(message.Context, message.Value, token));
 
         await client.PublishAsync(topic, Enumerable.Range(0, 20).Select(n => new Numbered(n)));
 
@@ -71,7 +71,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
         {
             Assert.Contains($"{topic.KeyOf("0")}{suffix}", keys);
         }
-        Assert.Contains(keys, key => key.StartsWith($"handled:{topic.Partitions!.TagOf("0")}:g:", StringComparison.Ordinal));
+        Assert.Contains(keys, key => key.StartsWith($"handled:{topic.Partitions!.TagOf("0")}:events:n:g:", StringComparison.Ordinal));
         Assert.Contains($"partition_lock:events:n:g:{topic.Partitions!.TagOf("0")}", keys);
         foreach (var key in topic.Keys)
         {

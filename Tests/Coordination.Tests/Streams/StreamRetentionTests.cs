@@ -59,10 +59,15 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var hourAgo = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
+        StackExchange.Redis.NameValueEntry[] letter =
+        [
+            new("dead_group", "g"), new("dead_entry_id", "1-1"), new("dead_reason", "no"), new("dead_deliveries", 1),
+            new("dead_at_ms", hourAgo), new("dead_trace_id", ""), new("dead_stack_trace", ""),
+        ];
         foreach (var key in (string[])["{foreign}", "{aged}", "{aged}:dead"])
         {
-            await Task.WhenAll(Enumerable.Range(0, 250).Select(i => client.Database.StreamAddAsync(key, "a", "b", $"{hourAgo}-{i}")));
-            await client.Database.StreamAddAsync(key, "a", "new");
+            await Task.WhenAll(Enumerable.Range(0, 250).Select(i => client.Database.StreamAddAsync(key, letter, $"{hourAgo}-{i}")));
+            await client.Database.StreamAddAsync(key, letter);
         }
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
 

@@ -24,7 +24,8 @@ internal sealed class RunningGroup<T> : IEventHandler<T>, IAsyncDisposable
         var scopes = new ServiceCollection().AddSingleton(this).BuildServiceProvider().GetRequiredService<IServiceScopeFactory>();
         Completion = new ConsumerGroup(
             client.Deployment, topic.Type.Stream, [EventRoute.To<T, RunningGroup<T>>(topic.Type, scopes)], options,
-            writer ?? client.Writer, client.Defaults, client.Limiters, client.Clock, NullLogger.Instance).RunAsync(_stopping.Token);
+            writer ?? client.Writer, client.Defaults, client.Limiters, client.MarksOf(topic), client.Clock, NullLogger.Instance)
+            .RunAsync(_stopping.Token);
     }
 
     public IReadOnlyCollection<Delivered<T>> Received => _received;

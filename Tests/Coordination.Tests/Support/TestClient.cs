@@ -102,9 +102,14 @@ internal sealed class TestClient : IAsyncDisposable
     public IRedisCommands CreateCommands(DurableWriter writer)
         => new RedisCommands(Deployment, writer, Defaults, Leases);
 
-    public IConsumerGroups GroupsOf(TestTopic<Numbered> topic) => new RedisConsumerGroups(Deployment, topic.Types, Writer, Defaults);
+    public IConsumerGroups GroupsOf(TestTopic<Numbered> topic)
+        => new RedisConsumerGroups(Deployment, topic.Types, Writer, Defaults, MarksOf(topic));
 
-    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types);
+    public IDeadLetters DeadLettersOf(TestTopic<Numbered> topic) => new RedisDeadLetters(Deployment, topic.Types, MarksOf(topic));
+
+    public IMarkStore MarksOf<T>(TestTopic<T> topic)
+        where T : class
+        => (IMarkStore)StoreOf(topic);
 
     /// <summary>Returns a store for the events of a topic, and for <see cref="Progress"/> records in its partitions.</summary>
     public IRedisStore StoreOf<T>(TestTopic<T> topic)
@@ -115,7 +120,7 @@ internal sealed class TestClient : IAsyncDisposable
         var json = JsonSerializerOptions.Web;
         return new RedisStore(
             _storage, Leases, new RecordTypes(new Dictionary<Type, RecordOptions> { [typeof(Progress)] = progress }, json),
-            topic.Types, new ChannelTypes(new Dictionary<Type, ChannelOptions>(), json), json, Clock, NullLogger.Instance);
+            topic.Types, new ChannelTypes(new Dictionary<Type, ChannelOptions>(), json), Clock, NullLogger.Instance);
     }
 
     public IEventPublisher EventsOf<T>(TestTopic<T> topic)

@@ -31,72 +31,30 @@ public abstract class HandlerCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Transactions_of_a_handler_commit_once_and_repeat_their_results()
+    public async Task Named_writes_and_the_final_commit_take_effect_once_in_any_partition()
     {
-        var partitions = new Partitions("accounts", 4);
-        ConcurrentQueue<(long, long, long)> results = [];
-        await using var host = await StartAsync(new Script(async (handler, _, context) =>
+        ConcurrentQueue<bool> commits = [];
+        await using var host = await StartAsync(new Script(async (_, _, context) =>
         {
-            var first = await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 1));
+            await context.OnceAsync("first", tx => tx.CreditAsync("a", 1));
             FailIn(1);
-            var second = await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
-            await handler.Events.PublishAsync(new Audited("in another partition"));
+            await context.OnceAsync("second", tx => tx.CreditAsync("a", 10));
+            await context.OnceAsync("audit", tx => tx.Publish(new Audited("in another partition")));
             FailIn(2);
-            results.Enqueue((first, second, await handler.Store.TransactAsync(tx => tx.CreditAsync("b", 100))));
-            FailIn(3);
+            commits.Enqueue(await context.CommitAsync(tx => tx.CreditAsync("b", 100)));
 
             void FailIn(int delivery) => ArgumentOutOfRangeException.ThrowIfEqual(context.DeliveryCount, delivery);
-        }), partitions);
+        }), new Partitions("accounts", 4));
 
         await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
-        await Eventually.TrueAsync(() => results.Count == 2, "the fourth delivery succeeds");
+        await Eventually.TrueAsync(() => commits.Count == 1, "the third delivery succeeds");
         await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
-        await Eventually.TrueAsync(() => results.Count == 4, "the duplicate is handled");
+        await Eventually.TrueAsync(
+            async () => await host.Get<IConsumerGroups>().ListAsync() is [{ Lag: 0, Pending: 0 }, ..], "the duplicate is acknowledged");
 
-        Assert.All(results, result => Assert.Equal((1, 11, 100), result));
+        Assert.Equal([true], commits);
         Assert.Equal((11, 100), (await host.Store.BalanceAsync("a"), await host.Store.BalanceAsync("b")));
         Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}-audited:{{default}}"));
-    }
-
-    [Fact]
-    public async Task Retry_may_take_another_path_to_the_same_record()
-    {
-        var hasEnded = false;
-        await using var host = await StartAsync(new Script(async (handler, _, context) =>
-        {
-            if (context.DeliveryCount is 1 or 4)
-            {
-                await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 1));
-            }
-            if (context.DeliveryCount > 1)
-            {
-                await handler.Store.TransactAsync(tx => tx.CreditAsync("a", 10));
-            }
-            hasEnded = context.DeliveryCount == 4 ? true : throw new FormatException();
-        }));
-
-        await host.Events.PublishAsync(new Credited("a"));
-
-        await UntilHandledAsync(host, () => hasEnded);
-        Assert.Equal(11, await host.Store.BalanceAsync("a"));
-    }
-
-    [Fact]
-    public async Task Retry_of_a_loop_deletes_the_records_that_are_left()
-    {
-        var hasEnded = false;
-        await using var host = await StartAsync(new Script(async (handler, _, context) =>
-        {
-            var id = context.DeliveryCount == 1 ? "a" : "b";
-            await handler.Store.WriteAsync(tx => tx.Delete<Account>(id));
-            hasEnded = context.DeliveryCount == 2 ? true : throw new FormatException();
-        }));
-        await host.Store.TransactAsync(tx => tx.CreditAsync("b", 1));
-
-        await host.Events.PublishAsync(new Credited("a"));
-
-        await UntilHandledAsync(host, () => hasEnded);
-        Assert.Null(await host.Store.GetAsync<Account>("b"));
     }
 
     [Fact]
@@ -112,53 +70,10 @@ public abstract class HandlerCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task One_function_commits_once_for_each_step_name()
-    {
-        var hasEnded = false;
-        await using var host = await StartAsync(new Script(async (handler, _, context) =>
-        {
-            var amount = context.DeliveryCount == 1 ? 1 : 10;
-            await handler.Store.TransactAsync(tx => tx.CreditAsync("a", amount), new TransactionOptions { Step = $"{amount}" });
-            hasEnded = context.DeliveryCount == 3 ? true : throw new FormatException();
-        }));
-
-        await host.Events.PublishAsync(new Credited("a"));
-
-        await UntilHandledAsync(host, () => hasEnded);
-        Assert.Equal(11, await host.Store.BalanceAsync("a"));
-    }
-
-    [Theory]
-    [InlineData(true, 0)]
-    [InlineData(false, 1)]
-    public async Task Commit_acknowledges_the_event_only_if_nothing_can_follow_it(bool isLastStep, int pendingAfterCommit)
-    {
-        var (hasReturned, hasCommitted, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource(), new TaskCompletionSource());
-        await using var host = await StartAsync(new Script((handler, _, _) =>
-        {
-            (handler.Disposing, handler.MayEnd) = (hasCommitted, mayEnd.Task);
-            var transaction = handler.Store.TransactAsync(async tx =>
-            {
-                await hasReturned.Task;
-                await tx.CreditAsync("a");
-            });
-            return isLastStep ? transaction : Task.WhenAll(transaction, Task.CompletedTask);
-        }));
-        await host.Events.PublishAsync(new Credited("a"));
-        await Eventually.TrueAsync(() => host.Get<Script>().Returns == 1, "the handler has returned its task");
-
-        hasReturned.SetResult();
-        await hasCommitted.Task;
-
-        Assert.Equal((1, pendingAfterCommit), (await host.Store.BalanceAsync("a"), await host.Database.PendingAsync(Stream, "g")));
-        mayEnd.SetResult();
-    }
-
-    [Fact]
     public async Task Timers_with_one_key_have_an_effect_each_and_can_be_replaced_or_cancelled()
     {
         await using var host = await StartAsync(new Script(
-            (handler, credited, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a", credited.Amount))));
+            (_, credited, context) => context.CommitAsync(tx => tx.CreditAsync("a", credited.Amount))));
         await host.Events.ScheduleAsync(new Credited("a", 1000), TimeSpan.FromHours(1), "reminder");
         await host.Store.WriteAsync(tx =>
         {
@@ -181,9 +96,9 @@ public abstract class HandlerCases(IRedisFixture redis)
         var (deliveries, giveUps) = (0, 0);
         await using var host = await StartAsync(new Script((_, _, _) => throw new FormatException($"delivery {++deliveries}"))
         {
-            GiveUp = async handler =>
+            GiveUp = async context =>
             {
-                await handler.Store.TransactAsync(tx => tx.CreditAsync("refund"));
+                await context.OnceAsync("refund", tx => tx.CreditAsync("refund"));
                 ArgumentOutOfRangeException.ThrowIfLessThan(++giveUps, 3);
             },
         });
@@ -239,19 +154,6 @@ public abstract class HandlerCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Result_that_cannot_be_restored_fails_before_the_commit()
-    {
-        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync<IComparable>(
-            async tx => await tx.CreditAsync("a"))));
-
-        await host.Events.PublishAsync(new Credited("a"));
-
-        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
-        Assert.Contains("cannot be restored", (await DeadLettersAsync(host))[0].Reason, StringComparison.Ordinal);
-        Assert.Null(await host.Store.GetAsync<Account>("a"));
-    }
-
-    [Fact]
     public async Task Host_with_wrong_registrations_does_not_start()
     {
         var script = new Script((_, _, _) => Task.CompletedTask);
@@ -264,21 +166,22 @@ public abstract class HandlerCases(IRedisFixture redis)
     [Fact]
     public async Task Each_group_commits_once_and_remembers_it_for_its_deduplication_period()
     {
-        var script = new Script((handler, _, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a")));
+        var script = new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a")));
         await using var host = await StartAsync(script,
-            more: app => app.AddHandler<Credited, Handler>($"g:{_name}", group => group.DeduplicationPeriod = TimeSpan.FromHours(1)));
+            more: app => app.AddHandler<Credited, Handler>($"g:{_name}", group => group.DeduplicationPeriod = TimeSpan.FromHours(2)));
 
         await host.Events.PublishAsync(new Credited("a"));
 
         await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == 2, "each group has its effect");
-        var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g:{_name}:*"))[0]!;
-        Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 50, 60);
+        var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g%3A{_name}:*"))[0]!;
+        await Eventually.TrueAsync(async () => await host.Database.KeyTimeToLiveAsync(key) is not null, "the event is acknowledged");
+        Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 110, 120);
     }
 
     [Fact]
     public async Task Commit_that_Redis_refuses_acknowledges_and_publishes_nothing_and_is_retried()
     {
-        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync(async tx =>
+        await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(async tx =>
         {
             tx.Publish(new Audited($"{await tx.CreditAsync("a")}"));
             tx.AddToIndex<Account>("all", "a");
@@ -304,7 +207,7 @@ public abstract class HandlerCases(IRedisFixture redis)
             await other.Events.PublishAsync(new Audited("first"));
         }
         await using var host = await StartAsync(new Script(
-            (handler, _, _) => handler.Store.TransactAsync(async tx => tx.Publish(new Audited($"{await tx.CreditAsync("a", 100)}")))));
+            (_, _, context) => context.CommitAsync(async tx => tx.Publish(new Audited($"{await tx.CreditAsync("a", 100)}")))));
 
         await host.Events.PublishAsync(new Credited("a"));
 
@@ -316,7 +219,7 @@ public abstract class HandlerCases(IRedisFixture redis)
     [Fact]
     public async Task Handled_event_is_deleted_also_if_its_handler_is_one_transaction()
     {
-        await using var host = await StartAsync(new Script((handler, _, _) => handler.Store.TransactAsync(tx => tx.CreditAsync("a"))),
+        await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a"))),
             more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.DeleteHandled = true));
 
         await host.Events.PublishAsync(new Credited("a"));
@@ -333,8 +236,8 @@ public abstract class HandlerCases(IRedisFixture redis)
         const int Events = 12;
         var isPoison = true;
         await using var host = await StartAsync(
-            new Script((handler, credited, _) => Volatile.Read(ref isPoison) ? throw new PermanentFailureException("poison")
-                : handler.Store.TransactAsync(tx => tx.CreditAsync(credited.AccountId))),
+            new Script((_, credited, context) => Volatile.Read(ref isPoison) ? throw new PermanentFailureException("poison")
+                : context.CommitAsync(tx => tx.CreditAsync(credited.AccountId))),
             partitions is { } count ? new Partitions("accounts", count) : null);
         var (letters, stream) = (host.Get<IDeadLetters>(), $"events:{_name}");
         var ids = Enumerable.Range(0, Events).Select(n => $"{n}").ToList();
@@ -388,24 +291,15 @@ public abstract class HandlerCases(IRedisFixture redis)
     /// <summary>The behaviour of the <see cref="Handler"/> in one test.</summary>
     private sealed record Script(Func<Handler, Credited, EventContext, Task> Handle)
     {
-        public Func<Handler, Task> GiveUp { get; init; } = _ => Task.CompletedTask;
+        public Func<EventContext, Task> GiveUp { get; init; } = _ => Task.CompletedTask;
 
         public Action<EventContext>? Audit { get; init; }
 
         public int Returns { get; set; }
     }
 
-    private sealed class Handler(Script script, IRedisStore store, IEventPublisher events)
-        : IEventHandler<Credited>, IEventHandler<Audited>, IGiveUpHandler<Credited>, IAsyncDisposable
+    private sealed class Handler(Script script) : IEventHandler<Credited>, IEventHandler<Audited>, IGiveUpHandler<Credited>, IDisposable
     {
-        public IRedisStore Store => store;
-
-        public IEventPublisher Events => events;
-
-        public TaskCompletionSource? Disposing { get; set; }
-
-        public Task MayEnd { get; set; } = Task.CompletedTask;
-
         public bool IsDisposed { get; private set; }
 
         public Task HandleAsync(Credited message, EventContext context, CancellationToken cancellationToken)
@@ -419,13 +313,8 @@ public abstract class HandlerCases(IRedisFixture redis)
             => Task.Run(() => script.Audit!(context), cancellationToken);
 
         public Task HandleGiveUpAsync(Credited message, EventContext context, string reason, CancellationToken cancellationToken)
-            => script.GiveUp(this);
+            => script.GiveUp(context);
 
-        public async ValueTask DisposeAsync()
-        {
-            Disposing?.SetResult();
-            await MayEnd;
-            IsDisposed = true;
-        }
+        public void Dispose() => IsDisposed = true;
     }
 }

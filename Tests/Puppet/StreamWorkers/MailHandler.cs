@@ -16,20 +16,6 @@ internal sealed class MailHandler(RedisDeployment deployment, string folder, Pla
         var name = string.Create(CultureInfo.InvariantCulture, $"{message.Number} {context.EventId} {Guid.NewGuid():N}");
         await File.WriteAllBytesAsync(Path.Combine(folder, name), [], cancellationToken);
         crash.Reached(CrashPoint.AfterEffect);
-        if (crash.IsPlannedAt(CrashPoint.AfterAcknowledgement))
-        {
-            // Not awaited, because the library acknowledges the event only after this method has returned.
-            _ = CrashOnceAcknowledgedAsync(context);
-        }
-    }
-
-    private async Task CrashOnceAcknowledgedAsync(EventContext context)
-    {
-        while ((await deployment.Database.StreamPendingMessagesAsync(context.Stream, context.Group, 1, default, context.EntryId,
-            context.EntryId)).Length > 0)
-        {
-            await Task.Delay(5);
-        }
-        crash.Reached(CrashPoint.AfterAcknowledgement);
+        crash.AfterAcknowledgementOf(context, deployment);
     }
 }

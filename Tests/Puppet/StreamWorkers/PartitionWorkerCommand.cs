@@ -22,7 +22,7 @@ internal static class PartitionWorkerCommand
             .AddHandler<Numbered, ProgressHandler>("g", group => group.MinIdle = minIdle));
     }
 
-    private sealed class ProgressHandler(IRedisStore store) : IEventHandler<Numbered>
+    private sealed class ProgressHandler : IEventHandler<Numbered>
     {
         private static int s_announced;
 
@@ -32,7 +32,7 @@ internal static class PartitionWorkerCommand
             {
                 Console.WriteLine($"holding {message.Number}");
             }
-            return Progress.AdvanceAsync(store, message, cancellationToken);
+            return Progress.AdvanceAsync(context, message, cancellationToken);
         }
     }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using AspireRedis.Coordination;
 
 namespace AspireRedis.Puppet.StreamWorkers;
 
@@ -17,5 +18,24 @@ internal sealed class PlannedCrash(CrashPoint point, int nth)
             // SIGKILL may take effect slightly later. This thread must not continue until then.
             Thread.Sleep(Timeout.Infinite);
         }
+    }
+
+    /// <summary>Watches for the acknowledgement in the background, because it follows the handler's return.</summary>
+    public void AfterAcknowledgementOf(EventContext context, RedisDeployment deployment)
+    {
+        if (IsPlannedAt(CrashPoint.AfterAcknowledgement))
+        {
+            _ = CrashOnceAcknowledgedAsync(context, deployment);
+        }
+    }
+
+    private async Task CrashOnceAcknowledgedAsync(EventContext context, RedisDeployment deployment)
+    {
+        while ((await deployment.Database.StreamPendingMessagesAsync(context.Stream, context.Group, 1, default, context.EntryId,
+            context.EntryId)).Length > 0)
+        {
+            await Task.Delay(5);
+        }
+        Reached(CrashPoint.AfterAcknowledgement);
     }
 }

@@ -12,8 +12,8 @@ public sealed record Progress(int Count = 0, int? FirstWrong = null)
     public static void Configure(RecordOptions options, string stream, Partitions? partitions)
         => (options.Name, options.Partitions) = ($"progress-{stream.Trim('{', '}')}", partitions);
 
-    public static Task AdvanceAsync(IRedisStore store, Numbered message, CancellationToken cancellationToken)
-        => store.TransactAsync(async tx =>
+    public static Task AdvanceAsync(EventContext context, Numbered message, CancellationToken cancellationToken)
+        => context.CommitAsync(async tx =>
         {
             var id = $"{message.Number % 10}";
             var before = await tx.GetAsync<Progress>(id) ?? new Progress();

@@ -1,0 +1,487 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing.Tests;
+
+public sealed class RedisOnceTests(RedisFixture redis) : OnceCases, IClassFixture<RedisFixture>
+{
+    public override async Task InitializeAsync()
+    {
+        await using var connection = await ConnectAsync();
+        await connection.GetServers()[0].FlushAllDatabasesAsync();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder)
+        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+
+    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
+
+    // Redis has a clock of its own, so this method deletes the marks that would expire.
+    protected override async Task PassWindowAsync()
+    {
+        await using var connection = await ConnectAsync();
+        var database = connection.GetDatabase();
+        await foreach (var key in connection.GetServers()[0].KeysAsync(pattern: "handled:*"))
+        {
+            if (await database.KeyTimeToLiveAsync(key) <= Window)
+            {
+                await database.KeyDeleteAsync(key);
+            }
+        }
+    }
+
+    protected override async Task AssertNoMarksAsync()
+    {
+        await using var connection = await ConnectAsync();
+        Assert.Empty(connection.GetServers()[0].Keys(pattern: "handled:*"));
+    }
+
+    private Task<ConnectionMultiplexer> ConnectAsync()
+    {
+        var options = RedisConnectionString.Parse(redis.ConnectionString);
+        options.AllowAdmin = true;
+        return ConnectionMultiplexer.ConnectAsync(options);
+    }
+}
+
+public sealed class MemoryOnceTests : OnceCases
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    protected override async Task SoonAsync(Func<Task> assertions)
+    {
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
+        await assertions();
+    }
+
+    protected override Task PassWindowAsync() => _redis.AdvanceAsync(Window);
+
+    // The keys in memory are not visible. The cases also observe the marks through their effects.
+    protected override Task AssertNoMarksAsync() => Task.CompletedTask;
+}
+
+/// <summary>The rule of docs/once.md, on Redis and in memory. With <c>isElsewhere</c>, accounts are not in the event's partition.</summary>
+public abstract class OnceCases : TestHosts
+{
+    private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
+    private static readonly Partitions s_accounts = new("accounts", 1024);
+
+    private readonly ConcurrentQueue<bool> _results = [];
+    private Func<EventContext, Task> _giveUp = _ => Task.CompletedTask;
+    private Func<RecurringJobContext, Task> _job = _ => Task.CompletedTask;
+
+    protected static TimeSpan Window => TimeSpan.FromHours(1);
+
+    private IConsumerGroups Groups => Get<IConsumerGroups>();
+
+    private IDeadLetters DeadLetters => Get<IDeadLetters>();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Fixed_handler_commits_after_an_earlier_version_recorded_a_failure(bool isElsewhere)
+    {
+        OnEvent = async (_, context, token) =>
+        {
+            await context.OnceAsync("failed", tx => tx.Set("ann", new Account(-1)), token);
+            throw new PermanentFailureException("A bug.");
+        };
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+
+        OnEvent = (_, context, token) => context.CommitAsync(tx => tx.Set("ann", new Account(1)), token);
+        await RequeueAsync();
+
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData(false, "bob")]
+    [InlineData(true, "ann/fees")]
+    [InlineData(true, "bob")]
+    public async Task Named_write_is_not_repeated_by_a_version_that_uses_other_records(bool isElsewhere, string other)
+    {
+        OnEvent = async (_, context, token) =>
+        {
+            _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx), token));
+            throw new PermanentFailureException("The mail server is down.");
+        };
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+
+        OnEvent = async (_, context, token) => _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx, other), token));
+        await RequeueAsync();
+
+        Assert.Equal([true, false], _results);
+        Assert.Equal((1, null), (await BalanceAsync(), await BalanceAsync(other)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Concurrent_named_writes_each_happen_once_although_one_fails(bool isElsewhere)
+    {
+        string[] accounts = ["ann", "bob", "cy", "dee"];
+        OnEvent = (_, context, token) => Task.WhenAll(accounts.Select(id => context.OnceAsync(id,
+            tx => id == "ann" && context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx, id), token)));
+        await StartBankAsync(isElsewhere);
+
+        await HandleAsync();
+
+        Assert.Equal([1, 1, 1, 1], await Task.WhenAll(accounts.Select(BalanceAsync)));
+        Assert.Equal(2, Deliveries.Count);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Name_that_is_used_several_times_in_one_delivery_commits_once(bool isElsewhere)
+    {
+        OnEvent = (_, context, token) => Task.WhenAll(Enumerable.Range(0, 5).Select(
+            async _ => _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx), token))));
+        await StartBankAsync(isElsewhere);
+
+        await HandleAsync();
+
+        Assert.Equal((1, 1), (await BalanceAsync(), _results.Count(isApplied => isApplied)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Commit_without_changes_still_stops_a_duplicate_within_the_window(bool isElsewhere)
+    {
+        OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(async tx =>
+        {
+            if (await tx.GetAsync<Account>("ann") is not null)
+            {
+                await CreditAsync(tx, amount: -100);
+            }
+        }, token));
+        await StartBankAsync(isElsewhere);
+        await HandleAsync();
+        await Store.WriteAsync(tx => tx.Set("ann", new Account(100)));
+
+        await HandleAsync();
+        Assert.Equal(100, await BalanceAsync());
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+        await HandleAsync();
+
+        Assert.Equal([true, false, true], _results);
+        Assert.Equal(0, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData("transaction")]
+    [InlineData("publish")]
+    [InlineData("schedule")]
+    [InlineData("send")]
+    public async Task Undeclared_write_throws_with_the_remedy_and_writes_nothing(string kind)
+    {
+        OnEvent = (_, _, token) => kind switch
+        {
+            "transaction" => CreditAsync(),
+            "publish" => Events.PublishAsync(new Credited("bob"), token),
+            "schedule" => Events.ScheduleAsync(new Credited("bob"), TimeSpan.Zero, cancellationToken: token),
+            _ => Store.WriteAsync(tx => tx.Send(new Audited("sent")), cancellationToken: token),
+        };
+        await StartBankAsync(isElsewhere: false);
+
+        await HandleAsync(deadLetters: 1);
+
+        Assert.Matches("CommitAsync.*OnceAsync.*IsRepeatable", (await DeadLetters.ListAsync(Stream)).Items[0].Reason);
+        Assert.Null(await BalanceAsync());
+        Assert.All(Deliveries, delivery => Assert.Equal("ann", delivery.Event.AccountId));
+    }
+
+    [Fact]
+    public async Task Repeatable_writes_and_reads_happen_in_each_attempt()
+    {
+        OnEvent = async (_, _, token) =>
+        {
+            await CreditAsync(options: s_repeatable);
+            await Events.PublishAsync(new Audited("attempt"), new() { IsRepeatable = true }, token);
+            Assert.Equal(new Account(3), await Store.TransactAsync(tx => tx.GetAsync<Account>("ann"), token));
+        };
+        await StartBankAsync(isElsewhere: false);
+
+        await HandleAsync();
+
+        Assert.Equal((3, 3), (Deliveries.Count, await BalanceAsync()));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Event_is_not_retried_after_its_final_commit_and_later_writes_throw(bool isElsewhere)
+    {
+        ConcurrentQueue<Exception?> thrown = [];
+        OnEvent = async (_, context, token) =>
+        {
+            thrown.Enqueue(await Record.ExceptionAsync(() => context.CommitAsync(_ => Task.FromException(new IOException()), token)));
+            await CreditAsync(context);
+            thrown.Enqueue(await Record.ExceptionAsync(() => CreditAsync(context)));
+            thrown.Enqueue(await Record.ExceptionAsync(() => context.OnceAsync("late", tx => CreditAsync(tx), token)));
+            throw new PermanentFailureException("Too late.");
+        };
+        await StartBankAsync(isElsewhere);
+
+        await HandleAsync();
+
+        Assert.Equal([typeof(IOException), typeof(InvalidOperationException), typeof(InvalidOperationException)],
+            thrown.Select(exception => exception?.GetType()));
+        Assert.Equal(1, await BalanceAsync());
+        await Assert.ThrowsAsync<InvalidOperationException>(() => CreditAsync(new EventContext("made by a test")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Retry_that_commits_in_another_partition_throws(bool usesOwnPartition)
+    {
+        OnEvent = (_, context, token) => context.CommitAsync(async tx =>
+        {
+            if (context.DeliveryCount == 1)
+            {
+                await CreditAsync(tx);
+                throw new IOException();
+            }
+            if (usesOwnPartition)
+            {
+                tx.Publish(new Audited("declined"));
+                return;
+            }
+            await CreditAsync(tx, "bob");
+        }, token);
+        await StartBankAsync(isElsewhere: true);
+
+        await HandleAsync(deadLetters: 1);
+
+        Assert.Contains(nameof(PartitionException), (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+        Assert.Equal((null, null), (await BalanceAsync(), await BalanceAsync("bob")));
+        OnEvent = (_, context, token) => context.CommitAsync(_ => { }, token);
+        await RequeueAsync();
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Dead_letter_keeps_its_marks_until_its_event_is_handled(bool isElsewhere)
+    {
+        OnEvent = CreditAndFailAsync;
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+
+        await PassWindowAsync();
+        await RequeueAsync(deadLetters: 1);
+        Assert.Equal(1, await BalanceAsync());
+
+        // This version does not use the marks, and must still release them.
+        OnEvent = (_, _, _) => Task.CompletedTask;
+        await RequeueAsync();
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+        OnEvent = CreditAndFailAsync;
+        await HandleAsync(deadLetters: 1);
+        Assert.Equal(2, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Marks_of_a_deleted_dead_letter_expire_unless_its_event_returns(bool isElsewhere)
+    {
+        OnEvent = CreditAndFailAsync;
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+
+        await DeleteDeadLetterAsync();
+        await HandleAsync(deadLetters: 1);
+        await PassWindowAsync();
+        await RequeueAsync(deadLetters: 1);
+        Assert.Equal(1, await BalanceAsync());
+
+        await DeleteDeadLetterAsync();
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+        await HandleAsync(deadLetters: 1);
+        Assert.Equal(2, await BalanceAsync());
+
+        async Task DeleteDeadLetterAsync() => await DeadLetters.DeleteAsync(Stream, (await DeadLetters.ListAsync(Stream)).Items[0].Id);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Deleted_group_leaves_no_marks_and_starts_afresh(bool isElsewhere)
+    {
+        OnEvent = CreditAndFailAsync;
+        await StartAsync(redis => Configure(redis, isElsewhere));
+        var first = await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+        await first.StopAsync();
+
+        Assert.True(await Groups.DeleteAsync(Stream, "bank"));
+        OnEvent = (_, context, token) => context.OnceAsync("credit", tx => CreditAsync(tx), token);
+        await StartBankAsync(isElsewhere);
+
+        await UntilFinishedAsync(deadLetters: 1);
+        Assert.Equal(2, await BalanceAsync());
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Give_up_handler_commits_once_and_leaves_the_event_unhandled(bool isElsewhere)
+    {
+        OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
+        _giveUp = async context => _results.Enqueue(await context.CommitAsync(tx => CreditAsync(tx, "refunds")));
+        await StartBankAsync(isElsewhere);
+        await HandleAsync(deadLetters: 1);
+        await RequeueAsync(deadLetters: 1);
+
+        OnEvent = (_, context, _) => CreditAsync(context);
+        await RequeueAsync();
+
+        Assert.Equal([true, false], _results);
+        Assert.Equal((1, 1), (await BalanceAsync("refunds"), await BalanceAsync()));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Group_does_not_give_up_on_an_event_that_was_committed(bool isElsewhere)
+    {
+        OnEvent = (_, context, _) => CreditAsync(context);
+        _giveUp = context => context.OnceAsync("refund", tx => CreditAsync(tx, "refunds"));
+        await StartBankAsync(isElsewhere);
+        await HandleAsync();
+
+        OnEvent = (_, _, _) => throw new PermanentFailureException("The seat is taken.");
+        await HandleAsync();
+
+        Assert.Equal((2, null), (Deliveries.Count, await BalanceAsync("refunds")));
+    }
+
+    [Fact]
+    public async Task Transactional_handler_takes_effect_once_for_each_event_id()
+    {
+        await StartAsync(redis => redis.AddHandler<Credited, Bookkeeper>("bank"));
+
+        await HandleAsync();
+        await HandleAsync();
+        await HandleAsync(eventId: "8");
+
+        Assert.Equal(2, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Named_write_of_a_job_happens_once_for_each_occurrence(bool isElsewhere)
+    {
+        _job = async context =>
+        {
+            await Assert.ThrowsAsync<InvalidOperationException>(() => CreditAsync());
+            var isApplied = await context.OnceAsync("credit", tx => CreditAsync(tx));
+            _results.Enqueue(isApplied);
+            // A requested run is repeated only after an outage.
+            if (isApplied)
+            {
+                throw new RedisOutcomeUnknownException(new TimeoutException());
+            }
+        };
+        await StartAsync(redis => Configure(redis, isElsewhere).AddRecurringJob<Scripted>("job", "0 0 29 2 *", job => job.RetryDelay = default));
+        var jobs = Get<IRecurringJobs>();
+
+        for (var runs = 1; runs <= 2; runs++)
+        {
+            await jobs.RunNowAsync("job");
+            await SoonAsync(async () => Assert.Equal(
+                runs, (await jobs.GetAsync("job"))!.History.Count(run => run.Outcome == RecurringJobOutcome.Succeeded)));
+        }
+
+        Assert.Equal([true, false, true, false], _results);
+        Assert.Equal(2, await BalanceAsync());
+        await SoonAsync(async () =>
+        {
+            await PassWindowAsync();
+            await AssertNoMarksAsync();
+        });
+    }
+
+    /// <summary>Runs assertions as soon as the background work is done.</summary>
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    /// <summary>Lets the window for duplicates pass.</summary>
+    protected abstract Task PassWindowAsync();
+
+    protected abstract Task AssertNoMarksAsync();
+
+    private static async Task CreditAndFailAsync(Credited credited, EventContext context, CancellationToken token)
+    {
+        await context.OnceAsync("credit", tx => CreditAsync(tx), token);
+        throw new PermanentFailureException("The address is invalid.");
+    }
+
+    private RedisCoordinationBuilder Configure(RedisCoordinationBuilder redis, bool isElsewhere)
+    {
+        redis.Services.AddSingleton(this);
+        return redis.ConfigureRecord<Account>(record => record.Partitions = isElsewhere ? s_accounts : null);
+    }
+
+    private Task<IHost> StartBankAsync(bool isElsewhere)
+        => StartAsync(redis => Configure(redis, isElsewhere).AddHandler<Credited, Scripted>("bank", group =>
+        {
+            group.MaxDeliveries = 3;
+            group.RetryDelay = TimeSpan.FromMilliseconds(1);
+        }));
+
+    /// <summary>Publishes an event, by default always with the same id, and waits until the group has finished it.</summary>
+    private async Task HandleAsync(int deadLetters = 0, string eventId = "7")
+    {
+        await Events.PublishAsync(new Credited("ann"), new() { EventId = eventId });
+        await UntilFinishedAsync(deadLetters);
+    }
+
+    private async Task RequeueAsync(int deadLetters = 0)
+    {
+        Assert.Equal(1, (await DeadLetters.RequeueAllAsync(Stream)).Count);
+        await UntilFinishedAsync(deadLetters);
+    }
+
+    private Task UntilFinishedAsync(int deadLetters) => SoonAsync(async () =>
+    {
+        var status = await Groups.DescribeAsync(Stream, "bank");
+        Assert.Equal((0, 0, deadLetters), (status?.Lag, status?.Pending, status?.DeadLetters));
+    });
+
+    private sealed class Scripted(OnceCases test) : IEventHandler<Credited>, IGiveUpHandler<Credited>, IRecurringJob
+    {
+        public Task HandleAsync(Credited message, EventContext context, CancellationToken cancellationToken)
+        {
+            test.Deliveries.Enqueue((message, context));
+            return test.OnEvent(message, context, cancellationToken);
+        }
+
+        public Task HandleGiveUpAsync(Credited message, EventContext context, string reason, CancellationToken cancellationToken)
+            => test._giveUp(context);
+
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => test._job(context);
+    }
+
+    private sealed class Bookkeeper : ITransactionalHandler<Credited>
+    {
+        public Task HandleAsync(Credited message, IRedisTransaction tx, EventContext context) => CreditAsync(tx);
+    }
+}
