@@ -27,7 +27,7 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
         if (defect == StorageDefect.CounterVersions)
         {
             // The bank reads each record before it writes it, so the commit knows the previous version.
-            foreach (var (key, write) in commit.Writes.ToList())
+            foreach (var (key, write) in commit.Writes.Where(write => commit.Records.Contains(write.Key)).ToList())
             {
                 var next = long.Parse($"0{commit.Reads[key]}", CultureInfo.InvariantCulture) + 1;
                 commit.Writes[key] = write with { Stored = write.Stored with { Version = $"{next:D16}" } };
@@ -48,6 +48,4 @@ internal sealed class BrokenStorage(IStorage real, StorageDefect defect) : IStor
         => real.DefaultDurabilityAsync(cancellationToken);
 
     public string? KeyOf(ILease lease) => real.KeyOf(lease);
-
-    public bool Has(RedisDeployment? deployment) => real.Has(deployment);
 }
