@@ -45,9 +45,10 @@ internal static class EndpointsFileExtensions
         {
             try
             {
-                var names = shops.SelectMany(one => one.Services.Values, (_, s) => s.Resource.Name).Append(regions?.Resource.Name);
-                await Task.WhenAll(names.OfType<string>().Select(name => services.GetRequiredService<ResourceNotificationService>()
-                    .WaitForResourceHealthyAsync(name, WaitBehavior.WaitOnResourceUnavailable, stopping)));
+                var resources = shops.SelectMany(one => one.Services.Values, (_, service) => (IResource)service.Resource).ToList();
+                resources.Add(regions is null ? redis.Resource : regions.Resource);
+                var notifications = services.GetRequiredService<ResourceNotificationService>();
+                await Task.WhenAll(resources.Select(resource => ReportWhenHealthyAsync(notifications, resource.Name, stopping)));
                 List<(string Name, string Value)> endpoints =
                 [
                     .. UrlsOf(shop, ""),
@@ -93,6 +94,13 @@ internal static class EndpointsFileExtensions
     /// <summary>Quotes a value for use in a POSIX shell.</summary>
     public static string Quote(string value) => value.All(c => char.IsAsciiLetterOrDigit(c) || "_-./:,@%+=".Contains(c, StringComparison.Ordinal))
         ? value : $"'{value.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+
+    private static async Task ReportWhenHealthyAsync(ResourceNotificationService notifications, string name, CancellationToken stopping)
+    {
+        await notifications.WaitForResourceHealthyAsync(name, WaitBehavior.WaitOnResourceUnavailable, stopping);
+        // ./run finds this line in the log, and shows it.
+        Console.WriteLine($"{name} is healthy");
+    }
 
     private static IEnumerable<(string, string)> UrlsOf(Shop shop, string suffix) => ShopService.All
         .Select(service => ($"{service.User.ToUpperInvariant()}_URL{suffix}", shop.UrlOf(service)))

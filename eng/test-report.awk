@@ -51,12 +51,14 @@ END {
             between(first[project], last[project]), project | "sort -k3 -n -r"
     close("sort -k3 -n -r")
 
-    print "\n  The slowest tests (* = more than 10 s, but not in the category \"Long\")"
+    print "\n  The slowest tests (* = too slow for its tier)"
     for (i = 0; i < 10; i++) {
         slowest = ""
         for (id in time) if (slowest == "" || time[id] > time[slowest]) slowest = id
         if (slowest == "") break
-        mark = (time[slowest] > 10 && slowest ~ /default\.trx/) ? "*" : " "
+        mark = " "
+        if (name[slowest] ~ /\.Fast\./ && time[slowest] > 10) mark = "*"
+        if (name[slowest] ~ /\.Full\./ && time[slowest] > 30) mark = "*"
         printf "  %s %7.1f s   %s\n", mark, time[slowest], name[slowest]
         delete time[slowest]
     }

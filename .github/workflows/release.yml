@@ -21,7 +21,7 @@ jobs:
         with:
           global-json-file: global.json
       - run: eng/release "$GITHUB_REF_NAME"
-      - run: ./test --all
+      - run: ./test --long
       - run: >-
           gh release create "$GITHUB_REF_NAME" artifacts/release/*nupkg --verify-tag --notes-file artifacts/release/notes.md
           --prerelease=${{ contains(github.ref_name, '-') }}

@@ -1,4 +1,4 @@
-# On each push and pull request, ./test; every night, ./test --all with the long tests, the tests of deploy/compose, and the benchmarks.
+# On each push and pull request, .ci/run. Every night, ./test --long, the tests of deploy/compose, and the benchmarks.
 name: test
 
 on:
@@ -24,7 +24,11 @@ jobs:
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
-      - run: ./test ${{ github.event_name == 'schedule' && '--all' || '' }}
+      # The container tests do not download their images. They use the runner's engine, whose address is in DOCKER_HOST.
+      - run: docker pull redis:8.0 && docker pull redis:8.6
+      - run: ${{ github.event_name == 'schedule' && './test --long' || '.ci/run' }}
+        env:
+          DOCKER_HOST: unix:///var/run/docker.sock
 
   compose:
     if: github.event_name == 'schedule'

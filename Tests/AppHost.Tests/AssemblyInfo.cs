@@ -1,2 +1,2 @@
 // Tests of the running AppHost spend most of their time waiting, so other test classes can run at the same time.
-[assembly: Xunit.CollectionBehavior(MaxParallelThreads = 4)]
+[assembly: Xunit.CollectionBehavior(MaxParallelThreads = 2)]

@@ -1,4 +1,4 @@
 using Xunit;
 
-// Tests spend most of their time waiting for processes and failovers, so more tests run in parallel than there are CPU cores.
-[assembly: CollectionBehavior(MaxParallelThreads = 4)]
+// Failovers depend on timeouts, so few tests run at a time.
+[assembly: CollectionBehavior(MaxParallelThreads = 2)]

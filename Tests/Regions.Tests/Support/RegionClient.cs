@@ -11,7 +11,7 @@ internal sealed class RegionClient : IAsyncDisposable
 {
     public const string List = "numbers";
 
-    private static readonly RedisScript s_add = RedisScript.Load<PermitTests>("add");
+    private static readonly RedisScript s_add = RedisScript.Load<RegionClient>("add");
 
     private readonly List<string> _acknowledged = [];
     private int _next;

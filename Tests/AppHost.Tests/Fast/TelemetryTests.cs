@@ -1,0 +1,47 @@
+using AspireRedis.Harness;
+using Xunit;
+
+namespace AspireRedis.AppHost.Tests.Fast;
+
+/// <summary>Tests that the dashboard receives an order's traces, metrics and logs.</summary>
+[Collection(nameof(StartedAppHost))]
+public sealed class TelemetryTests(StartedAppHost host)
+{
+    [Fact]
+    public async Task The_dashboard_has_one_trace_from_the_request_to_the_mail_and_a_log_of_the_order()
+    {
+        await host.PutAsync("telemetry-chair", 1);
+        var order = await host.PlaceAsync("91", "telemetry-chair");
+        await host.MailedAsync(order);
+
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var spans = await host.SpansAsync();
+                var traceId = Assert.Single(spans.Where(s => s.Text.Contains(order, StringComparison.Ordinal)).Select(s => s.Trace)
+                    .Distinct(),
+                    id => spans.Any(s => s.Trace == id && s.Name == "POST /orders"));
+                var trace = spans.Where(s => s.Trace == traceId).ToArray();
+                Assert.Equal(["inventory-api", "notifications-worker", "orders-api"], trace.Select(s => s.Service).Distinct().Order());
+                Assert.Contains(trace, s => s.Name.StartsWith("process email_stream", StringComparison.Ordinal));
+                Assert.Contains(trace, s => s.Text.Contains("inventory_lock:", StringComparison.Ordinal));
+            },
+            "the dashboard has received the complete trace", StartedAppHost.Bound);
+        await Eventually.HoldsAsync(
+            async () => Assert.Contains(order, (await host.Dashboard.GetStringAsync("/api/telemetry/logs?limit=10000")),
+            StringComparison.Ordinal),
+            "the dashboard has received a log entry about the order", StartedAppHost.Bound);
+    }
+
+    [Fact]
+    public async Task Sale_command_shows_waiters()
+    {
+        host.MetricPeaks.Clear();
+        Assert.Equal("3 of 50 buyers got one of the 3 sofas.", await host.CommandAsync("orders-api", "sale"));
+        await UntilPeakAsync("redis.lock.waiters", 1);
+        Assert.Contains("redis.lock.wait.duration", host.MetricPeaks.Keys);
+    }
+
+    private Task UntilPeakAsync(string metric, long least) => Eventually.TrueAsync(
+        () => host.MetricPeaks.GetValueOrDefault(metric) >= least, $"{metric} has reached {least}", StartedAppHost.Bound);
+}

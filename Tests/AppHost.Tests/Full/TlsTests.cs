@@ -1,0 +1,16 @@
+using AspireRedis.Hosting;
+using Xunit;
+
+namespace AspireRedis.AppHost.Tests.Full;
+
+/// <summary>Tests deployments with TLS. The certificates are created when the application starts.</summary>
+public sealed class TlsTests
+{
+    [Fact]
+    public void Files_of_ones_own_must_be_there()
+    {
+        var redis = OwnModel.Create("executable").AddRedisSentinel("redis");
+        Assert.Throws<FileNotFoundException>(() => redis.WithTls("/no/such.crt", "/no/such.key", "/no/such-ca.crt"));
+        Assert.False(redis.Resource.TlsEnabled);
+    }
+}

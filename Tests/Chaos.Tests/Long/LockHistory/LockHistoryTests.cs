@@ -1,0 +1,61 @@
+using System.Globalization;
+using AspireRedis.Chaos.LockHistory.Faults;
+using AspireRedis.Chaos.LockHistory.Running;
+using Xunit.Abstractions;
+
+namespace AspireRedis.Chaos.Tests.Long.LockHistory;
+
+/// <summary>
+/// Tests the library's leases under faults. To repeat a run, set <c>LOCK_HISTORY_SEED</c>. For a longer run, set
+/// <c>LOCK_HISTORY_MINUTES</c>, or use the <c>lock-history</c> command in <c>Tests/Chaos</c>, which also reports progress.
+/// </summary>
+[Collection(WholeMachineCollection.Name)]
+public sealed class LockHistoryTests(ITestOutputHelper output)
+{
+    private const int Judged = 50;
+
+    [Fact]
+    public Task Leases_on_one_server_that_keeps_what_it_has_answered() => HoldsAsync(LockSystem.Alone, TimeSpan.FromSeconds(15));
+
+    [Fact]
+    public Task Leases_on_a_Sentinel_deployment() => HoldsAsync(LockSystem.Sentinel, TimeSpan.FromSeconds(30));
+
+    [Fact]
+    public Task Durable_leases_whose_Sentinels_are_replaced() => HoldsAsync(LockSystem.Durable, TimeSpan.FromSeconds(15));
+
+    [Fact]
+    public Task Redlock_over_five_nodes() => HoldsAsync(LockSystem.Redlock, TimeSpan.FromSeconds(15));
+
+    private async Task HoldsAsync(LockSystem system, TimeSpan time)
+    {
+        var seed = Environment.GetEnvironmentVariable("LOCK_HISTORY_SEED") is { Length: > 0 } given
+            ? int.Parse(given, CultureInfo.InvariantCulture)
+            : Random.Shared.Next();
+        output.WriteLine($"LOCK_HISTORY_SEED={seed}");
+        var results = new List<RoundResult>();
+        if (Environment.GetEnvironmentVariable("LOCK_HISTORY_MINUTES") is { Length: > 0 } minutes)
+        {
+            results.AddRange(await Campaign.RunAsync([system], seed,
+                TimeSpan.FromMinutes(double.Parse(minutes, CultureInfo.InvariantCulture)), output.WriteLine));
+        }
+        else
+        {
+            // Repeats the run, because on a busy machine, only a few waiters can be checked for FIFO order.
+            do
+            {
+                results.Add(await Campaign.RunAsync(system, seed + results.Count, time, output.WriteLine));
+            }
+            while (system.Checks.Fair && results.Sum(r => r.Verdict.WaitersJudged) <= Judged && results.Count < 3);
+        }
+        Assert.All(results, r => Assert.Empty(r.Verdict.Violations.Select(v => v.What)));
+        // A run without violations is meaningful only if there were leases, faults and waiters.
+        Assert.True(results.Sum(r => r.Acquired) > 100, "The clients acquired too few leases.");
+        Assert.True(results.Sum(r => r.ClientKills) > 0 && results.Sum(r => r.ClientFreezes) > 0, "No client was killed, or no client was suspended.");
+        Assert.True(results.Sum(r => r.RedisFaults.Count) > 0, "There were no Redis faults.");
+        Assert.True(!system.Checks.Fair || results.Sum(r => r.Verdict.WaitersJudged) > Judged, "Too few waiters could be checked for FIFO order.");
+        if (system.Faults.Contains(RedisFaultKind.Kill) && system.Redis.Sentinels > 0)
+        {
+            Assert.True(results.Sum(r => r.Failovers) > 0, "There was no failover.");
+        }
+    }
+}

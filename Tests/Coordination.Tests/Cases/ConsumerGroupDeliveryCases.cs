@@ -1,0 +1,62 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
+{
+    [Fact]
+    public async Task Events_from_before_the_group_existed_are_delivered_and_those_after()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{early}", 0, 250);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{early}"), new() { Group = "g" });
+        await Eventually.TrueAsync(() => group.Received.Count == 250, "the early events are handled");
+
+        await client.AppendNumbersAsync("{early}", 250, 250);
+
+        await Eventually.TrueAsync(() => group.Received.Count == 500, "the later events are handled");
+        Assert.Equal(Enumerable.Range(0, 500), group.Received.Numbers());
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{early}", "g") == 0, "all events are acknowledged");
+    }
+
+    [Fact]
+    public async Task A_group_may_start_before_the_stream_exists()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        // The blocking read lasts an hour, so only the new entry can end it.
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{first-entry}"),
+            new() { Group = "g", BlockTimeout = TimeSpan.FromHours(1) });
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{first-entry}"), "the group is created");
+
+        await client.AppendNumbersAsync("{first-entry}", 1, 1);
+
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+    }
+
+    [Fact]
+    public async Task Two_instances_of_a_group_share_the_work_and_another_group_gets_everything_too()
+    {
+        const int Events = 400;
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{shared}");
+        // Each instance waits until both have events, so that a fast one cannot handle all of them alone.
+        var both = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using var one = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "one", BatchSize = 10 },
+            WhenBothWorkAsync);
+        await using var two = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "two", BatchSize = 10 },
+            WhenBothWorkAsync);
+        await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "other" });
+        await client.AppendNumbersAsync("{shared}", 0, Events);
+        await Eventually.TrueAsync(() => one.Received.Count > 0 && two.Received.Count > 0, "both instances are handling events");
+
+        both.SetResult();
+
+        await Eventually.TrueAsync(() => one.Received.Count + two.Received.Count >= Events && other.Received.Count >= Events,
+            "all events are handled");
+        Assert.Equal(Enumerable.Range(0, Events), one.Received.Concat(two.Received).Numbers());
+        Assert.Equal(Enumerable.Range(0, Events), other.Received.Numbers());
+
+        Task WhenBothWorkAsync(Delivered<Numbered> message, CancellationToken cancellationToken) => both.Task.WaitAsync(cancellationToken);
+    }
+}

@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+/// <summary>Tests ordered delivery. The partition key of a number is its last digit.</summary>
+public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGroupOrderTestBase
+{
+    [Fact]
+    public async Task An_event_that_fails_holds_up_its_own_key_until_it_succeeds_and_no_other()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(Numbered.Topic("{held-up}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
+        var healed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var handled = new ConcurrentQueue<int>();
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{held-up}"), Options(), (message, _) =>
+        {
+            if (message.Value.Number == 3 && !healed.Task.IsCompleted)
+            {
+                throw new InvalidOperationException("not yet");
+            }
+            handled.Enqueue(message.Value.Number);
+            return Task.CompletedTask;
+        });
+        await Eventually.TrueAsync(() => handled.Count == 180, "the other keys are handled");
+        Assert.DoesNotContain(handled, n => n % 10 == 3);
+        // The failing event is retried while the other keys make progress.
+        await Eventually.TrueAsync(() => group.Received.Count(m => m.Value.Number == 3) >= 3, "the failing event is retried");
+
+        healed.SetResult();
+
+        await Eventually.TrueAsync(() => handled.Count == 200, "later events with the same key are handled");
+        Assert.Equal(Enumerable.Range(0, 20).Select(i => (10 * i) + 3), handled.Where(n => n % 10 == 3));
+    }
+
+    [Fact]
+    public async Task An_event_that_goes_to_the_dead_letters_lets_the_next_of_its_key_go_on()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StreamAddAsync("{poisoned-key}", [new("schema_version", 1), new("number", "x")]);
+        await client.PublishAsync(Numbered.Topic("{poisoned-key}"), [new Numbered(5), new Numbered(15)]);
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{poisoned-key}"), Options(o => o.MaxDeliveries = 2),
+            (message, _) => message.Value.Number == 5 ? throw new InvalidOperationException("always")
+            : Task.CompletedTask);
+
+        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{poisoned-key}:dead") == 2,
+            "both events are dead letters");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{poisoned-key}", "g") == 0, "no event is pending");
+        Assert.Equal([5, 5, 15], group.Received.Select(m => m.Value.Number));
+    }
+
+    [Fact]
+    public async Task An_event_without_a_key_because_OrderingKey_throws_fails()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(Numbered.Topic("{no-key}"), [new Numbered(5), new Numbered(6)]);
+        await using var group = new RunningGroup<Numbered>(client,
+            Ordered("{no-key}").With(events => events.OrderingKey = e => e.Number == 5 ? throw new InvalidOperationException("no key") : "6"),
+            Options(o => o.MaxDeliveries = 2));
+
+        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{no-key}:dead") == 1, "the event is a dead letter");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{no-key}", "g") == 0, "nothing is pending");
+        Assert.Equal([6], group.Received.Select(m => m.Value.Number));
+    }
+
+    [Fact]
+    public async Task No_more_is_read_than_may_wait_in_order()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(Numbered.Topic("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
+        var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{full}"),
+            Options(o => (o.BatchSize, o.MaxPending) = (10, 25)), async (_, _) =>
+        {
+            await gate.Task;
+        });
+        // One event is in the handler, and 25 are waiting. The reads return 4, 7, 10 and 10 entries, because the consumer starts with small
+        // reads until it knows how large the entries are.
+        await Eventually.TrueAsync(async () => group.Received.Count == 1 && await client.Database.PendingAsync("{full}", "g") == 31,
+            "the consumer has read as many events as it may");
+
+        gate.SetResult();
+
+        await Eventually.TrueAsync(() => group.Received.Count == 500, "all events are handled");
+        AssertOrdered(group, 500);
+    }
+
+    [Fact]
+    public async Task What_an_earlier_life_had_not_finished_keeps_its_order()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(Numbered.Topic("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));
+        await client.Database.ReadWithoutAcknowledgingAsync("{second-life}", "g", "stable", 60);
+        await using var group = new RunningGroup<Numbered>(client, Ordered("{second-life}"), Options(o => o.Consumer = "stable"));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 100, "all events are handled");
+        AssertOrdered(group, 100);
+    }
+}

@@ -1,0 +1,109 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+public abstract class ScheduledEventCases(IRedisFixture redis)
+{
+    [Fact]
+    public async Task Event_arrives_once_in_each_group_and_not_before_its_time()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{due}");
+        await using var first = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        await using var second = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "other" });
+        var start = DateTimeOffset.UtcNow;
+
+        // The events are due in reverse order.
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(
+            n => client.EventsOf(topic).ScheduleAsync(new Numbered(n), start.AddMilliseconds(1000 - (50 * n)), $"event-{n}")));
+
+        await Eventually.TrueAsync(() => other.Received.Count == 20 && first.Received.Count + second.Received.Count == 20, "all events arrive");
+        Assert.Equal(Enumerable.Range(0, 20), other.Received.Numbers());
+        Assert.Equal(Enumerable.Range(0, 20), first.Received.Concat(second.Received).Numbers());
+        foreach (var entry in await client.Database.StreamRangeAsync(topic.Key))
+        {
+            var due = start.AddMilliseconds(1000 - (50 * int.Parse(entry.Fields()["number"])));
+            Assert.True(long.Parse(((string)entry.Id!).Split('-')[0]) >= due.ToUnixTimeMilliseconds());
+        }
+        Assert.False(await client.Database.KeyExistsAsync("{due}:schedule"));
+        Assert.False(await client.Database.KeyExistsAsync("{due}:scheduled"));
+    }
+
+    [Fact]
+    public async Task Same_id_replaces_an_event_and_a_cancelled_one_does_not_arrive()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{changed}");
+        // These events are due immediately, but stay scheduled until the test starts a consumer.
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.Zero, "replaced");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(2), TimeSpan.Zero, "cancelled");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromHours(1), "earlier");
+
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(4), TimeSpan.FromHours(1), "replaced");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(5), TimeSpan.Zero, "earlier");
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
+
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        await Eventually.TrueAsync(() => group.Received.Count > 0, "the earlier event arrives");
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(6), TimeSpan.Zero, "last");
+        await Eventually.TrueAsync(() => group.Received.Count > 1, "the last event arrives");
+        Assert.Equal([5, 6], group.Received.Select(m => m.Value.Number));
+        Assert.Equal(["numbered:replaced"], await client.Database.SortedSetRangeByRankAsync("{changed}:schedule"));
+    }
+
+    [Fact]
+    public async Task Event_is_scheduled_only_if_its_transaction_commits()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{state}");
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+
+        foreach (var number in new[] { 1, 2 })
+        {
+            await Record.ExceptionAsync(() => client.StoreOf(topic).WriteAsync(tx =>
+            {
+                tx.Schedule(new Numbered(number), TimeSpan.FromMilliseconds(1));
+                ArgumentOutOfRangeException.ThrowIfEqual(number, 2);
+            }));
+        }
+
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(3), TimeSpan.FromMilliseconds(2), "event-3");
+        await Eventually.TrueAsync(() => group.Received.Any(m => m.Value.Number == 3), "the last event arrives");
+        Assert.Equal([1, 3], group.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Event_arrives_in_the_partition_of_its_key()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("scheduled-parts", 5);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(3) });
+
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(n => client.EventsOf(topic).ScheduleAsync(
+            new Numbered(n), n < 10 ? TimeSpan.FromMilliseconds(n) : TimeSpan.FromHours(1), $"{n % 10}/{n}")));
+        await client.EventsOf(topic).CancelScheduledAsync<Numbered>("1/11");
+        Assert.Null(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("1")}:schedule", "numbered:1/11"));
+        Assert.NotNull(await client.Database.SortedSetScoreAsync($"{topic.KeyOf("2")}:schedule", "numbered:2/12"));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 10, "the events that are due arrive", TimeSpan.FromSeconds(60));
+        Assert.Equal(Enumerable.Range(0, 10), group.Received.Numbers());
+        Assert.All(group.Received, m => Assert.Equal(topic.KeyOf($"{m.Value.Number}"), m.Context.Stream));
+    }
+
+    [Fact]
+    public async Task Event_with_a_delay_occurs_when_it_is_due()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{occurs}");
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        var earliest = DateTimeOffset.UtcNow.AddMilliseconds(300);
+
+        await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(300));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event arrives");
+        Assert.InRange(group.Received.Single().Context.OccurredAt, earliest, DateTimeOffset.MaxValue);
+    }
+}

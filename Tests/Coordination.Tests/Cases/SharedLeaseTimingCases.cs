@@ -1,0 +1,43 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+/// <summary>Complements <see cref="SharedLeaseCases"/> with the cases that need real time to pass.</summary>
+public abstract class SharedLeaseTimingCases(IRedisFixture redis) : SharedLeaseTestBase
+{
+    [Fact]
+    public async Task A_holder_that_died_is_succeeded_when_its_TTL_is_over()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var ttl = TimeSpan.FromSeconds(1);
+        var clock = Stopwatch.StartNew();
+        await using var dead = await client.SharedLeases.Exclusive.AcquireAsync("died", s_once with { Ttl = ttl, AutoRenew = false });
+        await using var lease = await client.SharedLeases.Shared.AcquireAsync("died", s_long).WaitAsync(s_bound);
+
+        Assert.True(clock.Elapsed > ttl * 0.9, $"{clock.Elapsed}");
+        await Eventually.TrueAsync(() => dead.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
+    }
+
+    [Fact]
+    public async Task Waiters_that_died_with_their_process_cost_one_claim_time()
+    {
+        // The test fails if each of the twenty dead waiters delays the next one by the hand-off timeout.
+        var options = s_long with { HandoffTimeout = TimeSpan.FromSeconds(2) };
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var held = await client.SharedLeases.Exclusive.AcquireAsync("dead-waiters", options);
+        // Adds waiters from a process that does not exist, so no client is subscribed to their channel.
+        var dead = Guid.NewGuid().ToString("N");
+        for (var i = 0; i < 20; i++)
+        {
+            await client.Database.ListRightPushAsync("{dead-waiters}:shared:queue", $"x:{dead}.{i}");
+        }
+        var next = client.SharedLeases.Shared.AcquireAsync("dead-waiters", options);
+        await QueuedAsync(client, "dead-waiters", 21);
+
+        await held.DisposeAsync();
+
+        await using var lease = await next.WaitAsync(s_bound);
+        lease.ThrowIfLost();
+    }
+}

@@ -1,0 +1,18 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+/// <summary>Contains the helpers of <see cref="TransactionCases"/> and <see cref="TransactionTimingCases"/>.</summary>
+public abstract class TransactionTestBase(IRedisFixture redis)
+{
+    private protected static readonly TransactionOptions s_patient = new() { Timeout = TimeSpan.FromMinutes(2) };
+    private protected static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(2) };
+
+    private protected readonly string _name = $"t{Guid.NewGuid():N}";
+
+    private protected static Task UntilQueuedAsync(TestHost host, string name)
+        => Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(name).Queue), "the transaction waits for the lock");
+
+    private protected Task<TestHost> StartAsync(Partitions? partitions = null)
+        => TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name, partitions));
+}

@@ -1,0 +1,62 @@
+using AspireRedis.Puppet.Holding;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination.Tests.Fast.AspNetCore;
+
+public sealed class ConfigurationTests
+{
+    [Fact]
+    public void A_group_has_its_own_settings_over_those_of_all()
+    {
+        var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
+            ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1"));
+
+        Assert.Equal((3, 5, 7, "pod-1"), (options.MaxConcurrency, options.MaxDeliveries, options.BatchSize, options.Consumer));
+    }
+
+    [Fact]
+    public void Without_settings_the_options_stay_as_they_are()
+    {
+        var options = Read<ConsumerGroupOptions>("mailers");
+
+        Assert.Equal((30, "me"), (options.MaxDeliveries, options.Consumer));
+    }
+
+    [Fact]
+    public void A_group_without_a_name_is_refused() => Assert.Throws<ArgumentException>(
+        "group", () => new ServiceCollection().AddRedisCoordinationCore().AddHandler<Numbered, Mailer>(" "));
+
+    [Fact]
+    public void A_value_that_cannot_be_converted_is_named()
+    {
+        var e = Assert.Throws<InvalidOperationException>(() => Read<ConsumerGroupOptions>("mailers", ("Consumer:mailers:MinIdle", "soon")));
+
+        Assert.Contains("Consumer:mailers:MinIdle", e.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Retention_is_a_week_unless_it_is_configured()
+    {
+        Assert.Equal(TimeSpan.FromDays(7), Read<RedisCoordinationOptions>("redis").StreamRetentionPeriod);
+        Assert.Equal(TimeSpan.FromDays(30),
+            Read<RedisCoordinationOptions>("redis", ("Redis:StreamRetentionPeriod", "30.00:00:00")).StreamRetentionPeriod);
+    }
+
+    private static T Read<T>(string name, params IEnumerable<(string Key, string? Value)> configuration)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection(configuration.Select(c => KeyValuePair.Create(c.Key, c.Value)));
+        builder.AddRedisCoordination().AddHandler<Numbered, Mailer>(
+            "mailers", group => (group.BatchSize, group.MaxDeliveries, group.Consumer) = (7, 30, "me"));
+        using var host = builder.Build();
+        return host.Services.GetRequiredService<IOptionsMonitor<T>>().Get(name);
+    }
+
+    private sealed class Mailer : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

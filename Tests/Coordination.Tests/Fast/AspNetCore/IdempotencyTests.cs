@@ -1,0 +1,94 @@
+using System.Net;
+using System.Net.Http.Json;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Coordination.Tests.Fast.AspNetCore;
+
+public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(redis), IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Repeated_request_gets_the_first_response_and_other_content_gets_422()
+    {
+        var first = await PostAsync("/untyped");
+        var again = await PostAsync("/untyped", key: $"\"{_key}\"");
+
+        Assert.Equal((HttpStatusCode.Created, "1"), (first.Status, first.Body));
+        Assert.Equal((first, 1), (again, _runs));
+        Assert.Equal(HttpStatusCode.UnprocessableEntity, (await PostAsync("/untyped", amount: 2)).Status);
+        Assert.Equal(HttpStatusCode.UnprocessableEntity, (await PostAsync("/typed")).Status);
+        Assert.Equal(HttpStatusCode.BadRequest, (await PostAsync("/untyped", key: "")).Status);
+        Assert.Equal(HttpStatusCode.BadRequest, (await PostAsync("/untyped", key: new string('k', 256))).Status);
+        Assert.Equal(1, await Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Keys_belong_to_their_caller()
+        => Assert.Equal(["1", "2", "3", "1"],
+            [(await PostAsync("/value", user: "ann")).Body, (await PostAsync("/value", user: "bob")).Body, (await PostAsync("/value")).Body,
+            (await PostAsync("/value", user: "ann")).Body]);
+
+    [Theory]
+    [InlineData("/untyped", HttpStatusCode.Created)]
+    [InlineData("/typed", HttpStatusCode.OK)]
+    [InlineData("/value", HttpStatusCode.OK)]
+    public async Task Failure_after_the_commit_leaves_one_effect_and_the_retry_gets_its_answer(string path, HttpStatusCode status)
+    {
+        _afterCommit = () => throw new FormatException();
+        Assert.Equal(HttpStatusCode.InternalServerError, (await PostAsync(path)).Status);
+        await Store.TransactAsync(tx => tx.CreditAsync("a", 10));
+        _afterCommit = () => Task.CompletedTask;
+
+        var retry = await PostAsync(path);
+
+        Assert.Equal((status, "1", 11), (retry.Status, retry.Body, await Store.BalanceAsync("a")));
+    }
+
+    [Fact]
+    public async Task Concurrent_request_waits_for_a_first_one_whose_client_has_left()
+    {
+        var (mayEnd, leaving) = (new TaskCompletionSource(), new CancellationTokenSource());
+        _afterCommit = () => mayEnd.Task;
+        var first = PostAsync("/value", cancellationToken: leaving.Token);
+        await _hasCommitted.Task;
+        await leaving.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);
+
+        var second = PostAsync("/value");
+        mayEnd.SetResult();
+
+        Assert.Equal(("1", 1), ((await second).Body, _runs));
+    }
+
+    [Fact]
+    public async Task Concurrent_request_that_may_not_wait_gets_409()
+    {
+        var mayEnd = new TaskCompletionSource();
+        _afterCommit = () => mayEnd.Task;
+        var first = PostAsync("/impatient");
+        await _hasCommitted.Task;
+
+        Assert.Equal(HttpStatusCode.Conflict, (await PostAsync("/impatient")).Status);
+
+        mayEnd.SetResult();
+        Assert.Equal("1", (await first).Body);
+    }
+
+    [Fact]
+    public async Task Forgotten_request_is_neither_answered_nor_run_again()
+    {
+        using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()) };
+        (await http.DeleteAsync((await PostAsync("/untyped")).Location)).EnsureSuccessStatusCode();
+
+        Assert.Equal((HttpStatusCode.Gone, 1), ((await PostAsync("/untyped")).Status, _runs));
+    }
+
+    [Fact]
+    public async Task Invalid_request_does_not_use_up_its_key()
+    {
+        using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()), DefaultRequestHeaders = { { "Idempotency-Key", _key } } };
+
+        Assert.Equal(HttpStatusCode.BadRequest, (await http.PostAsJsonAsync("/value", "not a credit")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await PostAsync("/value")).Status);
+    }
+}

@@ -1,0 +1,178 @@
+using AspireRedis.Harness;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Coordination.Tests.Fast.Locking;
+
+public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Renewal_comes_at_a_third_of_the_TTL_and_gives_a_whole_TTL()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        var ttl = TimeSpan.FromMinutes(3);
+        await using var lease = await client.Leases.AcquireAsync("third", new LeaseOptions { Ttl = ttl });
+        for (var i = 0; i < 10; i++)
+        {
+            // Also shortens the expiry on the server, because only the client's clock is simulated.
+            await client.Database.KeyExpireAsync("third:{default}", TimeSpan.FromMinutes(2));
+            clock.Advance(TimeSpan.FromMinutes(1));
+            await Eventually.TrueAsync(async () => await client.Database.KeyTimeToLiveAsync("third:{default}") > TimeSpan.FromMinutes(2.5),
+                "the lease is renewed");
+            await Eventually.TrueAsync(() => lease.Remaining > TimeSpan.FromMinutes(2.5), "the client has registered the renewal");
+            // The clock must not advance before the next renewal is scheduled. Reading LostToken blocks until then.
+            Assert.False(lease.LostToken.IsCancellationRequested);
+        }
+        lease.ThrowIfLost();
+    }
+
+    [Fact]
+    public async Task Without_renewal_it_runs_out_at_its_TTL_by_the_local_clock()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        var ttl = TimeSpan.FromMinutes(10);
+        var lease = await client.Leases.AcquireAsync("unrenewed", new LeaseOptions { Ttl = ttl, AutoRenew = false });
+
+        clock.Advance(ttl * 0.98);
+        lease.ThrowIfLost();
+        Assert.False(lease.LostToken.IsCancellationRequested);
+
+        clock.Advance(ttl * 0.02);
+        Assert.False(lease.IsHeld);
+        Assert.Throws<LeaseLostException>(lease.ThrowIfLost);
+        await IsLostAsync(lease);
+        await lease.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Lost_is_cancelled_when_somebody_else_has_the_key_and_it_stays_theirs()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        var lease = await client.Leases.AcquireAsync("taken", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
+        await client.Database.StringSetAsync("taken:{default}", "somebody", TimeSpan.FromMinutes(1));
+
+        // Advances the clock to the next renewal. The holder must be notified of the loss then, not only when the TTL expires.
+        clock.Advance(TimeSpan.FromMinutes(1));
+        await IsLostAsync(lease);
+
+        await lease.DisposeAsync();
+        Assert.Equal("somebody", await client.Database.StringGetAsync("taken:{default}"));
+        Assert.True(await client.Database.KeyTimeToLiveAsync("taken:{default}") <= TimeSpan.FromMinutes(1));
+    }
+
+    [Fact]
+    public async Task A_lease_that_is_held_for_long_does_not_outlive_the_record_of_its_token()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        var lease = await client.Leases.AcquireAsync("long", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
+        // Simulates that half a day has passed.
+        Assert.True(await client.Database.KeyExpireAsync("long:{default}:fence", TimeSpan.FromHours(12)));
+
+        clock.Advance(TimeSpan.FromMinutes(1));
+        await Eventually.TrueAsync(
+            async () => await client.Database.KeyTimeToLiveAsync("long:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+
+        await lease.DisposeAsync();
+        await using var next = await client.Leases.AcquireAsync("long");
+        Assert.True(next.FencingToken > lease.FencingToken);
+        // The first client to acquire the lease after the waiters has removed the waiter mark from the token, which leaves only its 16
+        // digits.
+        Assert.Equal(16, ((string?)await client.Database.StringGetAsync("long:{default}:fence"))!.Length);
+    }
+
+    [Fact]
+    public async Task The_record_of_the_token_is_never_lowered_for_those_who_queue_have_theirs()
+    {
+        var clock = new FakeTimeProvider();
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
+        await using var lease = await client.Leases.AcquireAsync("behind", new LeaseOptions { Ttl = TimeSpan.FromMinutes(3) });
+        var minted = lease.FencingToken + 5;
+        // Simulates that half a day has passed, with a waiter in the queue.
+        await client.Database.StringSetAsync("behind:{default}:fence", $"{minted}q", TimeSpan.FromHours(12));
+
+        clock.Advance(TimeSpan.FromMinutes(1));
+        await Eventually.TrueAsync(
+            async () => await client.Database.KeyTimeToLiveAsync("behind:{default}:fence") > TimeSpan.FromHours(25), "the expiry of the last fencing token is extended");
+
+        Assert.Equal($"{minted}q", await client.Database.StringGetAsync("behind:{default}:fence"));
+    }
+
+    [Fact]
+    public async Task A_lease_that_is_extended_when_its_renewal_had_given_up_is_renewed_again()
+    {
+        var clock = new StoppedClock();
+        var lease = new StubbornLease(clock);
+        // Fires the timer after a third of the TTL. The renewal fails, but takes so long that the lease expires in the meantime.
+        clock.Now += TimeSpan.TicksPerSecond;
+        clock.Fire();
+        Assert.Equal(1, lease.Renewals);
+
+        lease.ExtendTo(clock.Now + (3 * TimeSpan.TicksPerSecond));
+
+        Assert.Equal(TimeSpan.FromSeconds(1), clock.Due);
+        clock.Now += TimeSpan.TicksPerSecond;
+        clock.Fire();
+        Assert.Equal(2, lease.Renewals);
+        await lease.DisposeAsync();
+    }
+
+    private sealed class StubbornLease(StoppedClock clock) : Lease("stubborn", "owner", 1, 3 * TimeSpan.TicksPerSecond,
+        new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) }, clock, new LeaseTelemetry("test", NullLogger.Instance))
+    {
+        public int Renewals { get; private set; }
+
+        protected override Task<bool> RenewAsync()
+        {
+            Renewals++;
+            clock.Now += 3 * TimeSpan.TicksPerSecond;
+            throw new InvalidOperationException("Redis is unavailable.");
+        }
+
+        protected override Task ReleaseAsync() => Task.CompletedTask;
+    }
+
+    /// <summary>A clock that advances, and fires its only timer, only when the test tells it to.</summary>
+    private sealed class StoppedClock : TimeProvider
+    {
+        private TimerCallback _callback = null!;
+        private object? _state;
+
+        public long Now { get; set; }
+
+        public TimeSpan Due { get; private set; }
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => Now;
+
+        public void Fire() => _callback(_state);
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            (_callback, _state, Due) = (callback, state, dueTime);
+            return new Timer(this);
+        }
+
+        private sealed class Timer(StoppedClock clock) : ITimer
+        {
+            public bool Change(TimeSpan dueTime, TimeSpan period)
+            {
+                clock.Due = dueTime;
+                return true;
+            }
+
+            public void Dispose()
+            {
+            }
+
+            public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+        }
+    }
+
+    private static Task IsLostAsync(ILease lease)
+        => Eventually.TrueAsync(() => lease.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
+}

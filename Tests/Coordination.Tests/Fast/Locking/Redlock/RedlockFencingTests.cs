@@ -1,0 +1,75 @@
+using AspireRedis.Puppet.Jobs;
+
+namespace AspireRedis.Coordination.Tests.Fast.Locking.Redlock;
+
+public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<RedlockFixture>
+{
+    [Fact]
+    public async Task Tokens_rise_also_between_clients_whose_clocks_disagree()
+    {
+        await using var right = await RedlockClient.ConnectAsync(redis.Redis);
+        await using var fast = await RedlockClient.ConnectAsync(redis.Redis, clock: new SkewedClock(TimeSpan.FromHours(3)));
+        await using var slow = await RedlockClient.ConnectAsync(redis.Redis, clock: new SkewedClock(TimeSpan.FromSeconds(-20)));
+        RedlockClient[] clients = [right, fast, slow, slow, right, right, fast, right, slow];
+        var last = 0L;
+        for (var i = 0; i < 45; i++)
+        {
+            last = await NextAsync(clients[i % clients.Length], "skewed", last);
+        }
+    }
+
+    [Fact]
+    public async Task One_node_that_knows_the_last_token_is_enough()
+    {
+        await using var fast = await RedlockClient.ConnectAsync(redis.Redis, clock: new SkewedClock(TimeSpan.FromHours(1)));
+        await using var right = await RedlockClient.ConnectAsync(redis.Redis);
+        // Each round excludes a different pair of nodes, so that a different node has to provide the last token.
+        var last = 0L;
+        for (var i = 0; i < 20; i++)
+        {
+            int[] absent = [i % 5, (i + 1) % 5];
+            foreach (var node in absent)
+            {
+                await fast.Nodes[node].StringSetAsync("overlapping", "somebody", TimeSpan.FromMinutes(1));
+            }
+            last = await NextAsync(i % 2 == 0 ? fast : right, "overlapping", last);
+            foreach (var node in absent)
+            {
+                await fast.Nodes[node].KeyDeleteAsync("overlapping");
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Tokens_rise_by_the_clock_when_every_node_has_forgotten_the_last_one()
+    {
+        await using var client = await RedlockClient.ConnectAsync(redis.Redis);
+        await using var other = await RedlockClient.ConnectAsync(redis.Redis);
+        var last = await NextAsync(client, "forgotten", 0);
+        foreach (var node in client.Nodes)
+        {
+            Assert.True(await node.KeyDeleteAsync("{forgotten}:fence"));
+        }
+        await NextAsync(other, "forgotten", last);
+    }
+
+    [Fact]
+    public async Task Node_that_refuses_a_low_token_keeps_the_last_token_for_another_day()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.Redis.Topology.LockNodeConnectionStrings[0]);
+        await client.Database.StringSetAsync("{refused}:fence", "9 8", TimeSpan.FromMinutes(1));
+
+        var reply = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedlockNode>("redlock-grant"), ["{refused}", "{refused}:fence"], ["owner", 60_000, 7]);
+
+        Assert.Equal([-1, 9], (int[])reply!);
+        Assert.True(await client.Database.KeyTimeToLiveAsync("{refused}:fence") > TimeSpan.FromHours(23));
+    }
+
+    private static async Task<long> NextAsync(RedlockClient client, string resource, long last)
+    {
+        await using var lease = await client.Leases.AcquireAsync(resource);
+        Assert.True(lease.FencingToken > last, $"{lease.FencingToken} after {last}");
+        return lease.FencingToken;
+    }
+}

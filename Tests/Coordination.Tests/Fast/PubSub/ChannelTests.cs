@@ -1,0 +1,128 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Coordination.Tests.Fast.PubSub;
+
+public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private const string Prefix = ",channelPrefix=app:é ";
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_message_arrives_with_its_type_and_trace(bool sharded)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        using var telemetry = new Telemetry();
+        var topic = new TestChannel(client.Deployment, $"typed:{sharded}", sharded);
+        var listener = new Listener();
+        await using var subscription = await topic.SubscribeAsync(listener);
+
+        using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
+        await topic.SendAsync(new Said("hello", 7));
+        root.Stop();
+
+        await Eventually.TrueAsync(() => listener.Heard.OfType<Said>().SequenceEqual([new Said("hello", 7)]), "the message is received");
+        await Eventually.TrueAsync(() => telemetry.SpansOf(root).Exists(s => s.Kind == ActivityKind.Consumer), "the consumer's span is recorded");
+        var sent = telemetry.SpansOf(root).Single(s => s.Kind == ActivityKind.Producer);
+        var processed = telemetry.SpansOf(root).Single(s => s.Kind == ActivityKind.Consumer);
+        Assert.Equal(sent.SpanId, processed.ParentSpanId);
+        Assert.Equal(sent.SpanId, Assert.Single(processed.Links).Context.SpanId);
+        Assert.Equal((sharded ? "SPUBLISH" : "PUBLISH", $"process typed:{sharded}"),
+            ((string?)sent.GetTagItem("messaging.operation.name"), processed.DisplayName));
+        }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Prefix_of_a_connection_also_applies_in_transactions(bool sharded)
+    {
+        var name = $"prefixed:{sharded}";
+        var (listener, other) = (new Listener(), new Listener());
+        await using var host = await TestHost.StartAsync(redis.ConnectionString + Prefix, app => app
+            .ConfigureChannel<Said>(channel => (channel.Name, channel.Sharded) = (name, sharded))
+            .AddChannelHandler<Said, Listener>().Services.AddSingleton(listener));
+        await using var without = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var another = await new TestChannel(without.Deployment, name, sharded).SubscribeAsync(other);
+
+        await host.Get<IChannels>().SendAsync(new Said("by command"));
+        await host.Store.WriteAsync(tx => tx.Send(new Said("by transaction")));
+
+        await Eventually.TrueAsync(() => listener.Texts is ["by command", "by transaction"], "both messages are received");
+        // The listener can hear of a gap, because a new connection may report late that it is complete.
+        Assert.Empty(other.Texts);
+    }
+
+    [Fact]
+    public async Task What_a_slow_handler_cannot_take_is_dropped_and_counted_in_its_place()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = new TestChannel(client.Deployment, "slow", capacity: 3);
+        var gate = new TaskCompletionSource();
+        var listener = new Listener(said => said.Number == 0 ? gate.Task : Task.CompletedTask);
+        await using var subscription = await topic.SubscribeAsync(listener);
+        await topic.SendAsync(new Said("0"));
+        await Eventually.TrueAsync(() => listener.Texts is ["0"], "the handler is busy");
+        using var telemetry = new Telemetry();
+
+        for (var i = 1; i <= 10; i++)
+        {
+            await topic.SendAsync(new Said($"{i}", i));
+        }
+        await Eventually.TrueAsync(() => telemetry.With("dropped").Count >= 7, "seven messages are dropped");
+        gate.SetResult();
+        await Eventually.TrueAsync(() => listener.Gaps.Sum(gap => gap.Dropped) == 7, "the gap is reported");
+        await topic.SendAsync(new Said("11", 11));
+
+        await Eventually.TrueAsync(() => listener.Texts.Contains("11"), "new messages are received");
+        Assert.Equal(["0", "1", "2", "3", "11"], listener.Texts);
+        // A new connection may report late that it is complete, which adds a gap of the other kind at any place.
+        var heard = listener.Heard.Where(item => item is not ChannelGap { Reason: ChannelGapReason.Interrupted }).ToList();
+        Assert.All(heard[4..^1], item => Assert.IsType<ChannelGap>(item));
+        Assert.Equal(7, heard[4..^1].Sum(gap => ((ChannelGap)gap).Dropped));
+    }
+
+    [Fact]
+    public void A_gap_does_not_take_the_place_of_a_message()
+    {
+        var buffer = new ChannelBuffer(capacity: 1);
+        buffer.AddGap(ChannelGapReason.Interrupted, 0);
+
+        Assert.True(buffer.Add("first"));
+        Assert.False(buffer.Add("second"));
+    }
+
+    [Fact]
+    public async Task What_cannot_be_read_or_handled_holds_up_nothing_and_a_disposed_subscription_is_silent()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = new TestChannel(client.Deployment, "odd");
+        var listener = new Listener(said => said.Text == "bad" ? throw new InvalidOperationException("no") : Task.CompletedTask);
+        var subscription = await topic.SubscribeAsync(listener);
+
+        string[] odds =
+            ["", "[]", "{}", "null", """{"event_type":"other","data":{"Text":"x"}}""", """{"event_type":"odd","data":null}"""];
+        foreach (var odd in odds)
+        {
+            await client.Database.PublishAsync(topic.Channel, odd);
+        }
+        await topic.SendAsync(new Said("bad"));
+        await topic.SendAsync(new Said("good"));
+        await Eventually.TrueAsync(() => listener.Texts is ["bad", "good"], "the valid message is received");
+
+        await subscription.DisposeAsync();
+        Assert.Equal(0, await client.Database.PublishAsync(topic.Channel, "late"));
+        // Compares only the messages, because a subscription that connects late also reports a gap.
+        Assert.Equal(["bad", "good"], listener.Texts);
+    }
+
+    [Fact]
+    public async Task Absurd_input_is_refused()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => new TestChannel(client.Deployment, " ").SendAsync(new Said("x")));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(
+            () => new TestChannel(client.Deployment, "x", capacity: 0).SubscribeAsync(new Listener()));
+    }
+}

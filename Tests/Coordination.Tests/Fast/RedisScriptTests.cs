@@ -1,0 +1,77 @@
+using AspireRedis.Harness;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Fast;
+
+public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Fact]
+    public void An_include_is_replaced_by_the_library_script()
+    {
+        var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
+        Assert.Equal("guarded-increment", script.Name);
+        Assert.Contains("local function fencing_accepts", script.Text, StringComparison.Ordinal);
+        Assert.DoesNotContain("--@include", script.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Script_from_text_can_include_a_library_script()
+    {
+        var script = RedisScript.FromText("inline", "--@include fencing\nreturn 1", repeatable: true);
+
+        Assert.Equal(("inline", true), (script.Name, script.Repeatable));
+        Assert.Contains("local function fencing_accepts", script.Text, StringComparison.Ordinal);
+        Assert.Throws<ArgumentException>("text", () => RedisScript.FromText("empty", " "));
+    }
+
+    [Fact]
+    public void A_script_that_is_not_embedded_is_named()
+    {
+        var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("missing"));
+        Assert.Contains("'missing.lua'", thrown.Message, StringComparison.Ordinal);
+        // This script is in another assembly.
+        Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisLeaseProvider>("guarded-increment"));
+    }
+
+    [Fact]
+    public void Script_is_found_although_the_namespace_of_the_class_differs()
+    {
+        Assert.Equal("guarded-increment", RedisScript.Load<RedisScriptTests>("guarded-increment").Name);
+
+        // Two folders contain a script with this name. The script next to the given class is loaded. If there is none, loading fails.
+        Assert.Contains("streams", RedisScript.Load<Streams.LargeEntryTests>("twice").Text, StringComparison.Ordinal);
+        Assert.Contains("locking", RedisScript.Load<Locking.LeaseInputTests>("twice").Text, StringComparison.Ordinal);
+        var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("twice"));
+        Assert.Contains("Tests.Fast.Streams.twice.lua", thrown.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void An_include_that_does_not_exist_is_named()
+    {
+        var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("including-nothing"));
+        Assert.Contains("no-such-script.lua", thrown.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task It_runs_also_after_the_server_has_forgotten_it()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
+        for (var i = 0; i < 3; i++)
+        {
+            Assert.Equal(1, (int)await client.Deployment.EvaluateAsync(script, ["script"], [1, i]));
+            await client.Database.ExecuteAsync("SCRIPT", "FLUSH");
+        }
+        Assert.Equal(2, (int)await client.Database.HashGetAsync("script", "count"));
+    }
+
+    [Fact]
+    public async Task An_error_in_it_is_a_server_exception()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("wrong-type", "x");
+        var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => client.Deployment.EvaluateAsync(script, ["wrong-type"], [1, 1]));
+        Assert.Contains("script 'guarded-increment', first key 'wrong-type'", thrown.Message, StringComparison.Ordinal);
+    }
+}

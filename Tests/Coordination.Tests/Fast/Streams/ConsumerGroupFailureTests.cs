@@ -1,0 +1,94 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Fast.Streams;
+
+public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Exception_of_a_failed_event_is_stored_for_operators()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{why}", 0, 1);
+        var key = StreamKeys.FailureOf("{why}", "g", (await client.Database.StreamRangeAsync("{why}"))[0].Id!);
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{why}"),
+            new() { Group = "g" }, (_, _) => throw new InvalidOperationException("out of stock"));
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync(key), "the exception is stored");
+        Assert.Contains("out of stock", await client.Database.StringGetAsync(key), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Events_that_were_read_again_and_again_and_never_begun_are_handled()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{neighbours}", 0, 5);
+        await client.Database.ReadWithoutAcknowledgingAsync("{neighbours}", "g", "c", 5);
+        var ids = (await client.Database.StreamRangeAsync("{neighbours}")).Select(e => e.Id).ToArray();
+        // Simulates further deliveries. Each time, another event in the same read crashed the consumer before it handled these events.
+        for (var life = 2; life <= 6; life++)
+        {
+            await client.Database.StreamClaimAsync("{neighbours}", "g", "c", 0, ids);
+        }
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{neighbours}"),
+            new() { Group = "g", Consumer = "c", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1) });
+
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{neighbours}", "g") == 0, "no event is pending");
+        Assert.Equal([0, 1, 2, 3, 4], group.Received.Numbers().Order());
+        Assert.All(group.Received, m => Assert.Equal(7, m.DeliveryCount));
+        Assert.False(await client.Database.KeyExistsAsync("{neighbours}:dead"));
+    }
+
+    public static TheoryData<string, NameValueEntry[], string> Undecodable => new()
+    {
+        { "no-version", [new("number", 1)], "no field 'schema_version'" },
+        { "earlier-version", [new("schema_version", 0), new("number", 1)], "unknown schema version '0'" },
+        { "no-number", [new("schema_version", "2b"), new("number", 1)], "unknown schema version '2b'" },
+        { "other-type", [new("event_type", "lettered"), new("schema_version", 1), new("number", 1)], "unknown event type 'lettered'" },
+        { "not-a-number", [new("schema_version", 1), new("number", "one")], "cannot be read" },
+        { "not-json", [new("schema_version", 1), new("number", "{")], "cannot be read" },
+        { "too-large", [new("schema_version", 1), new("number", "99999999999")], "cannot be read" },
+        { "binary", [new("schema_version", 1), new("number", new byte[] { 0, 255, 254 })], "cannot be read" },
+        { "foreign", [new("a", "b")], "no field 'schema_version'" },
+    };
+
+    [Theory]
+    [MemberData(nameof(Undecodable), DisableDiscoveryEnumeration = true)]
+    public async Task What_is_not_an_event_of_the_topic_goes_to_the_dead_letters_and_those_behind_it_go_on(
+        string name, NameValueEntry[] fields, string reason)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        // A stream with the default name carries only one event type.
+        var topic = new TestTopic<Numbered>(null, events => events.Name = name);
+        var key = topic.Key;
+        await client.PublishAsync(topic, new Numbered(1));
+        var bad = await client.Database.StreamAddAsync(key, fields);
+        await client.PublishAsync(topic, [new Numbered(2), new Numbered(3), new Numbered(4)]);
+
+        // MinIdle is longer than the test, so the events must be handled at their first delivery.
+        await using var group = new RunningGroup<Numbered>(client, topic,
+            new() { Group = "g", MaxConcurrency = 1, MinIdle = TimeSpan.FromHours(1) });
+
+        await Eventually.TrueAsync(() => group.Received.Count == 4, "the other events are handled");
+
+        Assert.Equal([1, 2, 3, 4], group.Received.Numbers());
+        var dead = (await client.Database.StreamRangeAsync($"{key}:dead")).Single().Fields();
+        Assert.Equal(bad, dead["dead_entry_id"]);
+        Assert.Contains(reason, dead["dead_reason"], StringComparison.Ordinal);
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync(key, "g") == 0, "no event is pending");
+    }
+
+    [Fact]
+    public async Task A_missing_required_property_is_undecodable()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StreamAddAsync("{required}", [new("schema_version", 1), new("text", "x")]);
+        await using var group = new RunningGroup<Demanding>(client, new("{required}"),
+            new() { Group = "g" });
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{required}:dead"), "the event is a dead letter");
+        Assert.Empty(group.Received);
+    }
+}

@@ -1,0 +1,51 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Fast.Streams;
+
+public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBase, IClassFixture<RedisFixture>
+{
+    private static readonly string[] s_all = ["Ada Lovelace", "Alan Turing", "Grace Hopper"];
+
+    [Fact]
+    public async Task A_journal_of_several_versions_is_read_by_today_s_topic()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(First("{journal}"), new Named("Ada Lovelace"));
+        await client.PublishAsync(Second("{journal}"), new NamedParts("Alan", "Turing"));
+        await client.PublishAsync(Third("{journal}"), new NamedList(["Grace", "Hopper"]));
+
+        var entries = await client.Database.StreamRangeAsync("{journal}");
+
+        Assert.Equal(s_all, entries.Select(entry => string.Join(' ', Third("{journal}").Decode(entry.Values).Parts)));
+        var newer = Assert.Throws<StreamDecodeException>(() => Second("{journal}").Decode(entries[2].Values));
+        Assert.True(newer.IsNewerVersion);
+    }
+
+    [Fact]
+    public async Task What_cannot_be_upcast_goes_to_the_dead_letters()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(First("{incurable}"), new Named("Plato"));
+        await using var group = new RunningGroup<NamedParts>(client, Second("{incurable}"),
+            new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{incurable}:dead"), "the event is a dead letter");
+
+        Assert.Contains("version 1", (await client.Database.StreamRangeAsync("{incurable}:dead")).Single().Fields()["dead_reason"],
+            StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Conversions_must_be_of_earlier_and_different_versions()
+    {
+        Assert.Throws<InvalidOperationException>(() => Second("k").With(events => events.Upcast<Named>(2, v => new("", v.Name))));
+        Assert.Throws<ArgumentException>(() => Second("k").With(events => events.Upcast<Named>(1, v => new("", v.Name))));
+    }
+
+    private static TestTopic<NamedList> Third(string name) => new(name, events =>
+    {
+        (events.Name, events.Version) = ("named", 3);
+        events.Upcast<Named>(1, v => new(v.Name.Split(' ')));
+        events.Upcast<NamedParts>(2, v => new([v.First, v.Last]));
+    });
+}

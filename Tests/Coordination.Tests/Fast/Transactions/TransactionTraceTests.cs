@@ -1,0 +1,48 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Fast.Transactions;
+
+public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private readonly string _name = $"t{Guid.NewGuid():N}";
+
+    [Fact]
+    public async Task Function_that_throws_fails_its_span()
+    {
+        await using var host = await StartAsync();
+        using var root = new Activity("test").Start();
+        using var telemetry = new Telemetry();
+
+        await Assert.ThrowsAsync<FormatException>(() => host.Store.WriteAsync(_ => throw new FormatException()));
+
+        Assert.Equal(ActivityStatusCode.Error, telemetry.SpansOf(root).Single(span => span.OperationName == "transaction").Status);
+    }
+
+    [Fact]
+    public async Task Event_of_a_run_that_was_repeated_is_not_exported()
+    {
+        await using var host = await StartAsync();
+        await using var other = await StartAsync();
+        using var root = new Activity("test").Start();
+        using var telemetry = new Telemetry();
+        var (hasRead, hasChanged) = (new TaskCompletionSource(), new TaskCompletionSource());
+        var call = host.Store.TransactAsync(async tx =>
+        {
+            await tx.CreditAsync("a");
+            tx.Publish(new Credited("a"));
+            hasRead.TrySetResult();
+            await hasChanged.Task;
+        });
+
+        await hasRead.Task.WaitAsync(Eventually.DefaultBound);
+        await other.Store.TransactAsync(tx => tx.CreditAsync("a"));
+        hasChanged.SetResult();
+        await call;
+
+        var sends = telemetry.SpansOf(root).Where(span => span.Kind == ActivityKind.Producer);
+        Assert.Equal([false, true], sends.Select(span => span.IsAllDataRequested));
+    }
+
+    private Task<TestHost> StartAsync() => TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name));
+}

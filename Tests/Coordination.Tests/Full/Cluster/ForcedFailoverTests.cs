@@ -1,0 +1,80 @@
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.Topology;
+using StackExchange.Redis;
+using Xunit.Abstractions;
+
+namespace AspireRedis.Coordination.Tests.Full.Cluster;
+
+public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutputHelper output)
+    : IClassFixture<PatientClusterFixture>
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
+
+    private string Forced => $"{redis.ConnectionString},failover=forced";
+
+    [Fact]
+    public async Task A_replica_takes_the_place_of_a_primary_that_was_killed_before_the_cluster_finds_it_silent()
+    {
+        await redis.Cluster.WaitUntilCompleteAsync();
+        await using var one = await TestClient.ConnectAsync(Forced);
+        // Uses two clients, both of which request the failover.
+        await using var other = await TestClient.ConnectAsync(Forced);
+        await using var writer = one.CreateWriter();
+        var tag = Tags.OfAll(redis.Cluster)[0];
+        await using var durable = new CountingLoad(one, $"durable:{tag}", writer);
+        await using var plain = new CountingLoad(other, $"plain:{tag}");
+        await Eventually.TrueAsync(() => durable.Succeeded > 50 && plain.Succeeded > 50, "both counters accept writes");
+        var slot = KeySlot.Of(durable.Key);
+        var primary = await redis.Cluster.PrimaryOfAsync(slot);
+        plain.ForgetLongest();
+
+        redis.Cluster[primary].Kill();
+
+        await redis.Cluster.WaitForPrimaryOtherThanAsync(slot, primary);
+        var before = plain.Succeeded;
+        await Eventually.TrueAsync(() => plain.Succeeded > before + 50, "the shard accepts writes again");
+        output.WriteLine($"blackout: {plain.Longest.TotalMilliseconds:0} ms");
+        await redis.Cluster[primary].StartAsync();
+        before = durable.Succeeded;
+        await Eventually.TrueAsync(() => durable.Succeeded > before + 50, "a replica acknowledges writes again", s_bound);
+        Assert.Null(await durable.CheckAsync(one));
+        await redis.Cluster.WaitUntilCompleteAsync();
+    }
+
+    [Fact]
+    public async Task A_primary_that_refuses_this_process_alone_keeps_its_place()
+    {
+        await redis.Cluster.WaitUntilCompleteAsync();
+        var tag = Tags.OfAll(redis.Cluster)[2];
+        var primary = await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag));
+        var options = ConfigurationOptions.Parse(redis.Cluster.Topology.PlainConnectionString);
+        // Maps the primary to a port that no server listens on.
+        EndpointMap.Parse($"{primary.Address}=127.0.0.1:{PortAllocator.Next()}").ApplyTo(options);
+        using var log = new LogLines();
+        await using var refused = await RedisDeployment.ConnectClusterAsync(options, log, forcesFailover: true);
+
+        await Eventually.TrueAsync(() => log.Lines.Any(l => l.Text.Contains("The cluster itself decides whether to fail over",
+            StringComparison.Ordinal)),
+            "the client does not force a failover");
+
+        Assert.Equal(primary, await redis.Cluster.PrimaryOfAsync(KeySlot.Of(tag)));
+    }
+
+    [Theory]
+    [InlineData("a:1,topology=cluster,failover=forced", "a:1", true)]
+    [InlineData("a:1,Topology = Cluster, password=x=y,Failover=Forced", "a:1, password=x=y", true)]
+    [InlineData("a:1,topology=cluster", "a:1", false)]
+    public void A_connection_string_asks_for_it(string text, string rest, bool isForced)
+    {
+        Assert.True(RedisConnectionString.IsOfCluster(text, out var read, out var forcesFailover));
+        Assert.Equal((rest, isForced), (read, forcesFailover));
+    }
+
+    [Theory]
+    [InlineData("a:1,topology=cluster,failover=sometimes", "'sometimes' for 'failover'")]
+    [InlineData("a:1,failover=forced", "requires 'topology=cluster'")]
+    public void What_cannot_be_had_is_refused_by_name(string text, string said)
+        => Assert.Contains(said, Assert.Throws<ArgumentException>(() => RedisConnectionString.IsOfCluster(text, out _)).Message,
+            StringComparison.Ordinal);
+}

@@ -1,0 +1,213 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+using AspireRedis.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using static AspireRedis.Coordination.RecurringJobOutcome;
+using static AspireRedis.Coordination.Tests.Support.JobScene;
+
+namespace AspireRedis.Coordination.Tests.Full.Jobs;
+
+/// <summary>Checks what happens when a run fails or is interrupted.</summary>
+public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private const string Daily = "0 2 * * *";
+    private const string Before = "2026-01-01T01:59:59Z";
+
+    private static readonly DateTimeOffset s_time = At("2026-01-01T02:00Z");
+
+    [Fact]
+    public async Task Run_that_fails_or_returns_at_its_time_limit_is_repeated()
+    {
+        using var telemetry = new Telemetry();
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, token) => run == 1 ? throw new InvalidOperationException("the first time") : ReturnWhenCancelledAsync(run == 2, token),
+        };
+        await scene.StartAsync(Daily, job => (job.RetryDelay, job.TimeLimit) = (TimeSpan.Zero, TimeSpan.FromSeconds(2)));
+
+        await scene.AdvanceUntilHistoryAsync(Failed, Failed, Succeeded);
+
+        Assert.Equal([s_time, s_time, s_time], scene.Occurrences);
+        Assert.Equal([null, "The run exceeded its time limit of 00:00:02.", "the first time"],
+            (await scene.StatusAsync()).History.Select(run => run.Error));
+        Assert.Equal(["failed", "failed", "succeeded"], telemetry.With(scene.Name).Where(m => m.Name == "redis.job.run.duration")
+            .Select(m => m.Tags.Single(t => t.Key == "redis.job.outcome").Value));
+        var spans = telemetry.Spans.Where(s => s.OperationName == $"run {scene.Name}").ToList();
+        Assert.Equal([ActivityStatusCode.Error, ActivityStatusCode.Error, ActivityStatusCode.Unset], spans.Select(s => s.Status));
+        Assert.All(spans, s => Assert.Equal(s_time.AddDays(1), At((string)s.GetTagItem("redis.job.next_run")!)));
+    }
+
+    [Fact]
+    public async Task Another_instance_gets_the_attempt_after_a_failure()
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, _) => run < 3 ? throw new IOException("no database") : Task.CompletedTask,
+        };
+        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
+        await scene.StartAsync(Daily, job => job.RetryDelay = TimeSpan.Zero);
+
+        scene.SetTime(s_time);
+
+        await scene.UntilHistoryAsync(Failed, Failed, Succeeded);
+        Assert.All(scene.Runs.Zip(scene.Runs.Skip(1)), runs => Assert.NotEqual(runs.First.Instance, runs.Second.Instance));
+    }
+
+    [Fact]
+    public async Task Stopping_instance_lets_its_run_finish()
+    {
+        var end = new TaskCompletionSource();
+        await using var scene = new JobScene(redis.ConnectionString, Before) { Work = (_, token) => end.Task.WaitAsync(token) };
+        var old = await scene.StartAsync(Daily);
+        scene.SetTime(s_time);
+        await scene.UntilRunsAsync(1);
+
+        var stopping = old.DisposeAsync().AsTask();
+        await scene.StartAsync(Daily);
+        Assert.False(stopping.IsCompleted);
+        end.SetResult();
+        await stopping;
+
+        Assert.True(await scene.HasHistoryAsync(Succeeded));
+    }
+
+    [Fact]
+    public async Task Run_that_returns_because_its_instance_stops_is_repeated_without_using_an_attempt()
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, token) => ReturnWhenCancelledAsync(run <= RecurringJobState.MaxCrashes + 1, token),
+        };
+        for (var run = 1; run <= RecurringJobState.MaxCrashes + 1; run++)
+        {
+            var instance = await StartAsync();
+            scene.SetTime(s_time);
+            await scene.UntilRunsAsync(run);
+            await instance.DisposeAsync();
+            Assert.True(instance.HasLogged(LogLevel.Warning, "The instance stopped before the run finished."));
+        }
+
+        await StartAsync();
+
+        await scene.UntilHistoryAsync([.. Enumerable.Repeat(Interrupted, RecurringJobState.MaxCrashes + 1), Succeeded]);
+        Assert.All(scene.Occurrences, occurrence => Assert.Equal(s_time, occurrence));
+
+        Task<Instance> StartAsync()
+            => scene.StartAsync(Daily, job => (job.MaxAttempts, job.RetryDelay, job.ShutdownTimeout) = (1, TimeSpan.Zero, TimeSpan.Zero));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Next_instance_repeats_a_crashed_run_unless_the_job_runs_at_most_once(bool atMostOnce)
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, token) => ReturnWhenCancelledAsync(run == 1, token),
+        };
+        Action<RecurringJobOptions> options = job
+            => (job.AtMostOnce, job.MaxAttempts, job.Lease.Ttl) = (atMostOnce, 1, TimeSpan.FromSeconds(2));
+        var crashing = await scene.StartAsync(Daily, options);
+        scene.SetTime(s_time);
+        await scene.UntilRunsAsync(1);
+        await crashing.CrashAsync();
+
+        await scene.StartAsync(Daily, options);
+
+        await scene.AdvanceUntilHistoryAsync(atMostOnce ? [GivenUp] : [Interrupted, Succeeded]);
+        Assert.Equal(atMostOnce ? [s_time] : [s_time, s_time], scene.Occurrences);
+        Assert.Equal(scene.Runs.Select(run => run.Token).Order().Distinct(), scene.Runs.Select(run => run.Token));
+    }
+
+    [Fact]
+    public void Occurrence_that_keeps_crashing_its_instances_is_given_up()
+    {
+        var (state, options) = (NewState(), new RecurringJobOptions { RetryDelay = TimeSpan.Zero });
+
+        var starts = Enumerable.Range(1, 10).Count(token => state.TryStart(token, Guid.NewGuid(), options, s_time));
+
+        Assert.Equal((RecurringJobState.MaxCrashes, GivenUp), (starts, state.History[0].Outcome));
+    }
+
+    [Fact]
+    public void Instance_whose_lease_expired_in_an_outage_can_still_record_its_success()
+    {
+        var (state, options) = (NewState(), new RecurringJobOptions());
+        Assert.True(state.TryStart(1, Guid.NewGuid(), options, s_time));
+
+        Assert.False(state.TryStart(2, Guid.NewGuid(), options, s_time.AddMinutes(5)));
+        state.End(1, new(Succeeded, TimeSpan.Zero, null), options, s_time.AddMinutes(5));
+
+        Assert.False(state.TryStart(3, Guid.NewGuid(), options, s_time.AddMinutes(10)));
+        Assert.Equal(Succeeded, Assert.Single(state.History).Outcome);
+    }
+
+    [Fact]
+    public async Task Outage_of_Redis_within_a_run_does_not_use_an_attempt()
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (run, _) => run == 1 ? throw new NotDurableException(1, 0, TimeSpan.Zero, null!) : Task.CompletedTask,
+        };
+        await scene.StartAsync(Daily, job => job.MaxAttempts = 1);
+
+        await scene.AdvanceUntilHistoryAsync(Interrupted, Succeeded);
+    }
+
+    [Fact]
+    public async Task Job_waits_for_a_missing_replica_without_using_an_attempt()
+    {
+        await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
+        await using var scene = new JobScene(own.ConnectionString, Before)
+        {
+            Configure = app => app.Configure(options => options.Durability = Durability.Replica)
+                .Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromMilliseconds(200)),
+        };
+        var replica = own.Redis[own.Redis.Topology.Replicas[0]];
+        var old = await scene.StartAsync(Daily, job => (job.MaxAttempts, job.RetryDelay) = (1, TimeSpan.Zero));
+        replica.Freeze();
+        try
+        {
+            scene.SetTime(s_time);
+            await Eventually.TrueAsync(old.IsDegradedAsync, "the first instance waits");
+            await old.DisposeAsync();
+            var next = await scene.StartAsync(Daily, job => (job.MaxAttempts, job.RetryDelay) = (1, TimeSpan.Zero));
+            await Eventually.TrueAsync(next.IsDegradedAsync, "the second instance waits");
+            Assert.Empty(scene.Runs);
+        }
+        finally
+        {
+            replica.Thaw();
+        }
+
+        await scene.UntilHistoryAsync(Interrupted, Succeeded);
+        Assert.Equal([s_time], scene.Occurrences);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Operator_cancels_an_occurrence_that_runs_or_waits_on_another_instance(bool isRunning)
+    {
+        await using var scene = new JobScene(redis.ConnectionString, Before)
+        {
+            Work = (_, token) => isRunning ? ReturnWhenCancelledAsync(true, token) : throw new IOException("no database"),
+        };
+        await scene.StartAsync(Daily);
+        scene.SetTime(s_time);
+        await scene.UntilHistoryAsync(isRunning ? Running : Failed);
+        var other = await scene.StartAsync(Daily);
+
+        Assert.True(await other.Jobs.CancelAsync(scene.Name));
+
+        await scene.UntilHistoryAsync(isRunning ? [Cancelled] : [Failed, Cancelled]);
+        Assert.Equal(s_time.AddDays(1), (await other.Store.GetAsync<RecurringJobState>(scene.Name))!.DueAt(s_time));
+    }
+
+    private static RecurringJobState NewState() => new() { Name = "report", Cron = Daily, TimeZone = "UTC", HandledUntil = At(Before) };
+
+    private static async Task ReturnWhenCancelledAsync(bool waits, CancellationToken token)
+        => await Task.Delay(waits ? Timeout.Infinite : 0, token).ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+}

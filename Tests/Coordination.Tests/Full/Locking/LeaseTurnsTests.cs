@@ -1,0 +1,136 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Full.Locking;
+
+/// <summary>Tests leases that a process hands to one of its own waiters before it notifies the server.</summary>
+public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
+    private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
+
+    [Fact]
+    public async Task The_next_caller_of_the_process_has_the_lease_without_the_server_which_then_hears_of_it()
+    {
+        await using var server = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(server.ConnectionString);
+        var (held, waiting) = await HeldWithWaiterAsync(client, "local");
+        server.Server.Freeze();
+
+        await held.DisposeAsync();
+        var next = await waiting.WaitAsync(s_bound);
+
+        // The new holder may rely on the lease only until the previous holder's lease expires.
+        next.ThrowIfLost();
+        Assert.True(next.Remaining < s_long.Ttl);
+        Assert.True(next.FencingToken > held.FencingToken);
+        server.Server.Thaw();
+        await OwnerIsAsync(client, "local", next);
+        Assert.Equal(0, await client.QueuedAsync("local"));
+        await next.DisposeAsync();
+        await Eventually.TrueAsync(async () => !await client.Database.KeyExistsAsync("local:{default}"), "the lease is released");
+    }
+
+    [Theory]
+    [InlineData("next:8 previous", true)]
+    [InlineData("next:8 other", false)]
+    [InlineData("next:8", false)]
+    public async Task Successor_counts_as_the_holder_while_the_server_still_has_its_predecessor(string holder, bool isHolder)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("succeeded", "previous:7");
+        var script = RedisScript.FromText("check", "--@include is-holder\nreturn is_holder(KEYS[1], ARGV[1]) and 1 or 0");
+
+        Assert.Equal(isHolder, (bool)await client.Deployment.EvaluateAsync(script, ["succeeded"], [holder]));
+    }
+
+    [Fact]
+    public async Task It_is_lost_at_once_when_the_server_has_given_the_lease_to_another()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (held, waiting) = await HeldWithWaiterAsync(client, "local-stolen");
+        await client.Database.StringSetAsync("local-stolen:{default}", "somebody", TimeSpan.FromMinutes(1));
+
+        await held.DisposeAsync();
+        var next = await waiting.WaitAsync(s_bound);
+
+        await Eventually.TrueAsync(() => next.LostToken.IsCancellationRequested, "the holder is notified that the lease is lost");
+        await next.DisposeAsync();
+        Assert.Equal("somebody", await client.Database.StringGetAsync("local-stolen:{default}"));
+    }
+
+    [Fact]
+    public async Task A_shorter_TTL_of_the_next_caller_is_not_believed_beyond()
+    {
+        await using var server = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(server.ConnectionString);
+        var shorter = s_long with { Ttl = TimeSpan.FromSeconds(2) };
+        var (held, waiting) = await HeldWithWaiterAsync(client, "shorter", shorter);
+        server.Server.Freeze();
+
+        await held.DisposeAsync();
+        var next = await waiting.WaitAsync(s_bound);
+
+        Assert.True(next.Remaining < shorter.Ttl);
+        await Eventually.TrueAsync(() => next.LostToken.IsCancellationRequested, "the holder is notified that the lease has expired");
+        server.Server.Thaw();
+        await next.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Callers_of_two_processes_that_alternate_are_served_in_order_with_rising_tokens()
+    {
+        await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
+        const int Callers = 30;
+        var held = await one.Leases.AcquireAsync("turns", s_long);
+        var served = new List<(int Number, long Token)>();
+        var serving = new List<Task>();
+        for (var i = 0; i < Callers; i++)
+        {
+            // Mixes several consecutive waiters from one process with single waiters from the other.
+            serving.Add(ServeAsync(i % 7 < 4 ? one : other, i));
+            await one.UntilQueuedAsync("turns", i + 1);
+        }
+        await held.DisposeAsync();
+        await Task.WhenAll(serving).WaitAsync(s_bound);
+
+        Assert.Equal(Enumerable.Range(0, Callers), served.Select(s => s.Number));
+        Assert.Equal(served.Select(s => s.Token).Order().Distinct(), served.Select(s => s.Token));
+        await Eventually.TrueAsync(
+            async () => !await one.Database.KeyExistsAsync("turns:{default}") && await one.QueuedAsync("turns") == 0, "no keys are left");
+
+        async Task ServeAsync(TestClient client, int number)
+        {
+            await using var lease = await client.Leases.AcquireAsync("turns", s_long);
+            // The lease protects this list, which is not safe for concurrent use.
+            served.Add((number, lease.FencingToken));
+            if (number % 5 == 0)
+            {
+                // Waits until the server has confirmed the lease, because only then can the process hand it to its next waiter.
+                await OwnerIsAsync(client, "turns", lease);
+            }
+        }
+    }
+
+    /// <summary>Returns a lease that the server has confirmed, and the next waiter, which is in the same process.</summary>
+    private static async Task<(ILease Held, Task<ILease> Waiting)> HeldWithWaiterAsync(TestClient client, string resource,
+        LeaseOptions? waiter = null)
+    {
+        // Waits for the lease until the timeout, so that the client is subscribed.
+        await client.Database.StringSetAsync(LeaseKeys.Of(resource).Lease, "somebody", TimeSpan.FromMinutes(1));
+        await client.Leases.TryAcquireAsync(resource, s_long with { WaitTimeout = TimeSpan.FromMilliseconds(50) });
+        await client.Database.KeyDeleteAsync(LeaseKeys.Of(resource).Lease);
+        var held = await client.Leases.AcquireAsync(resource, s_long);
+        var waiting = client.Leases.AcquireAsync(resource, waiter ?? s_long);
+        await client.UntilQueuedAsync(resource, 1);
+        // The reply that informs the holder of its successor arrives after the waiter's own reply.
+        await Eventually.TrueAsync(() => held.HasSuccessor, "the holder knows the next waiter");
+        return (held, waiting);
+    }
+
+    private static Task OwnerIsAsync(TestClient client, string resource, ILease lease)
+        => Eventually.TrueAsync(
+            async () => ((string?)await client.Database.StringGetAsync(LeaseKeys.Of(resource).Lease))?.EndsWith($":{lease.FencingToken}",
+            StringComparison.Ordinal) == true,
+            "the server has confirmed the lease's owner");
+}

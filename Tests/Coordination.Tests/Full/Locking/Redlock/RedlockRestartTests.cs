@@ -1,0 +1,53 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Full.Locking.Redlock;
+
+/// <summary>Tests nodes that lose their data, including leases, in a restart.</summary>
+public sealed class RedlockRestartTests : RedlockRestartTestBase
+{
+    private static readonly TimeSpan s_maxTtl = TimeSpan.FromSeconds(60);
+
+    [Fact]
+    public async Task The_reason_is_told_and_the_option()
+    {
+        await using var nodes = await RedlockNodes.StartAsync(3);
+        await using var client = await nodes.ConnectAsync(o => StayOut(o, s_maxTtl));
+        var thrown = await Assert.ThrowsAsync<NoQuorumException>(() => client.Leases.AcquireAsync("young"));
+        Assert.Equal(3, thrown.Errors.Count);
+        Assert.Contains("RedlockOptions.MaxTtl", thrown.Message, StringComparison.Ordinal);
+        // One client accepts votes from restarted nodes immediately. This must not affect other clients.
+        await using var careless = await nodes.ConnectAsync();
+        await (await careless.Leases.AcquireAsync("young")).DisposeAsync();
+        await Assert.ThrowsAsync<NoQuorumException>(() => client.Leases.AcquireAsync("young"));
+    }
+
+    [Fact]
+    public async Task A_node_whose_scripts_are_flushed_is_asked_for_its_age_and_counts_again()
+    {
+        await using var nodes = await RedlockNodes.StartAsync(3);
+        await using var client = await nodes.ConnectAsync();
+        await (await client.Leases.AcquireAsync("flushed")).DisposeAsync();
+        foreach (var node in client.Nodes)
+        {
+            await node.ExecuteAsync("SCRIPT", "FLUSH");
+        }
+        await Eventually.HoldsAsync(async () => await (await client.Leases.AcquireAsync("flushed", s_once)).DisposeAsync(),
+            "the lease is acquired");
+    }
+
+    [Fact]
+    public async Task Two_names_of_one_server_are_not_two_nodes()
+    {
+        await using var nodes = await RedlockNodes.StartAsync(3);
+        await using var client = await nodes.ConnectAsync(o =>
+        {
+            o.Nodes.Clear();
+            var node = nodes.Redis.Topology.LockNodeConnectionStrings[0];
+            o.Nodes.Add(node);
+            o.Nodes.Add(node.Replace("127.0.0.1", "localhost", StringComparison.Ordinal));
+        });
+        var thrown = await Assert.ThrowsAsync<NoQuorumException>(() => client.Leases.AcquireAsync("same"));
+        Assert.Contains("is the same server as", thrown.Message, StringComparison.Ordinal);
+        Assert.Contains("RedlockOptions.Nodes", thrown.Message, StringComparison.Ordinal);
+    }
+}

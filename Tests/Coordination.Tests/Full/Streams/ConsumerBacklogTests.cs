@@ -1,0 +1,48 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+/// <summary>Tests consumers that have more work than memory, in Redis or in their process.</summary>
+public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Ordering_key_that_throws_once_does_not_stall_a_consumer_at_its_limit()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{stuck}", 0, 100);
+        var lookUps = 0;
+        var topic = Numbered.Topic("{stuck}").With(events => events.OrderingKey
+            = numbered => numbered.Number > 0 ? "a" : lookUps++ == 0 ? throw new TimeoutException() : "b");
+
+        await using var group = new RunningGroup<Numbered>(client, topic,
+            new() { Group = "g", BatchSize = 10, MaxPending = 20, RetryDelay = TimeSpan.FromMilliseconds(200) },
+            (message, _) => message is { Value.Number: 1, DeliveryCount: < 3 } ? throw new TimeoutException() : Task.CompletedTask);
+
+        await Eventually.TrueAsync(() => group.Received.Numbers().Distinct().Count() == 100, "all events are handled");
+    }
+
+    [Fact]
+    public async Task Large_events_after_small_ones_are_not_read_far_ahead()
+    {
+        const int Size = 512 * 1024;
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var (topic, most) = (new TestTopic<Said>("{mixed}"), 0L);
+        await client.PublishAsync(topic, Enumerable.Range(0, 324).Select(n => new Said("small", n)));
+        for (var i = 0; i < 60; i++)
+        {
+            await client.PublishAsync(topic, new Said(new string('x', Size), i));
+        }
+        var firstLarge = (await client.Database.StreamRangeAsync("{mixed}", count: 325))[^1].Id;
+
+        await using var group = new RunningGroup<Said>(client, topic, new() { Group = "g", MaxConcurrency = 1 }, async (message, _) =>
+        {
+            var first = message.Value.Text == "small" ? firstLarge : (RedisValue)message.Context.EntryId;
+            most = Math.Max(most, await client.Database.PendingFromAsync("{mixed}", "g", first));
+        });
+
+        await Eventually.TrueAsync(() => group.Received.Count == 384, "all events are handled");
+        Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);
+    }
+}

@@ -1,0 +1,125 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+/// <summary>Tests consumers on servers that limit connections, commands or arguments.</summary>
+public sealed class ConsumerConnectionTests
+{
+    [Fact]
+    public async Task Partitions_share_one_connection_and_are_woken_by_messages()
+    {
+        await using var own = await OwnServers.StartAsync();
+        // This clock never advances, so no reader polls.
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString, new FakeTimeProvider());
+        var topic = Numbered.Topic("woken", 16);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+
+        for (var round = 0; round < 5; round++)
+        {
+            await client.PublishAsync(topic, Enumerable.Range(10 * round, 10).Select(n => new Numbered(n)));
+            await Eventually.TrueAsync(() => group.Received.Count == 10 * (round + 1), "all events in this round are handled");
+        }
+
+        Assert.Single(await ClientsAsync(client), line => line.Contains("woken", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Entry_that_no_message_announces_is_found()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("silent", 2);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        await client.PublishAsync(topic, new Numbered(1));
+        await Eventually.TrueAsync(async () => group.Received.Count == 1 && await client.PendingAsync(topic) == 0, "the reader is idle");
+
+        await client.Database.StreamAddAsync(topic.KeyOf("1"), topic.Encode(new Numbered(11), "event-11"));
+
+        await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is handled");
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task Durable_group_needs_no_command_that_managed_services_refuse(int partitions)
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-client|id", "-client|unblock", "-xsetid");
+        await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
+        var topic = Numbered.Topic("managed", partitions);
+        await using var group = new RunningGroup<Numbered>(
+            client, topic, new() { Group = "g", Durability = Durability.Replica, BlockTimeout = TimeSpan.FromHours(1) });
+
+        await admin.PublishAsync(topic, Enumerable.Range(0, 10).Select(n => new Numbered(n)));
+
+        await Eventually.TrueAsync(async () => group.Received.Count == 10 && await admin.PendingAsync(topic) == 0, "all events are handled");
+        await group.StopAsync();
+        await group.Completion.WaitAsync(Eventually.DefaultBound);
+    }
+
+    [Fact]
+    public async Task Reconnect_with_many_waiting_retries_sends_little()
+    {
+        const int Events = 5000;
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("{many}").With(events => events.OrderingKey = numbered => $"{numbered.Number}");
+        await client.PublishAsync(topic, Enumerable.Range(0, Events).Select(n => new Numbered(n)));
+        var hour = TimeSpan.FromHours(1);
+        await using var group = new RunningGroup<Numbered>(client, topic,
+            new() { Group = "g", RetryDelay = hour, MaxRetryDelay = hour, MinIdle = hour }, (_, _) => throw new TimeoutException());
+        await Eventually.TrueAsync(() => group.Received.Count == Events, "all events have failed");
+        await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
+
+        foreach (var line in (await ClientsAsync(client)).Where(line => line.Contains("{many}-g", StringComparison.Ordinal)))
+        {
+            await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", line.Split(' ')[0]["id=".Length..]);
+        }
+        await client.PublishAsync(topic, new Numbered(Events));
+
+        await Eventually.TrueAsync(() => group.Received.Count == Events + 1, "the next event is delivered");
+        // A single request with the ids of all entries would be larger, and would have more arguments than some services accept.
+        var statistics = (await client.Connection.GetServers()[0].InfoAsync("stats")).Single().ToDictionary();
+        Assert.InRange(long.Parse(statistics["total_net_input_bytes"], null), 1, 20 * Events);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task Group_at_the_connection_limit_is_degraded_until_it_can_read(int partitions)
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("crowded", partitions);
+        await using var app = await TestHost.StartAsync(
+            own.ConnectionString, redis => redis.ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Idle>("g"));
+        await Eventually.TrueAsync(async () => (await ClientsAsync(admin)).Any(IsOfGroup), "the group is connected");
+
+        await admin.Database.ExecuteAsync("CONFIG", "SET", "maxclients", 1);
+        foreach (var line in (await ClientsAsync(admin)).Where(IsOfGroup))
+        {
+            await admin.Database.ExecuteAsync("CLIENT", "KILL", "ID", line.Split(' ')[0]["id=".Length..]);
+        }
+
+        await Eventually.HoldsAsync(async () => Assert.Contains(
+            "Group g of crowded cannot read", (await app.ConsumerHealthAsync()).Description, StringComparison.Ordinal), "health is degraded");
+        Assert.Contains(app.Log.Lines, line => line.Level == LogLevel.Warning && line.Text.Contains("cannot read", StringComparison.Ordinal));
+        await admin.Database.ExecuteAsync("CONFIG", "SET", "maxclients", 100);
+        await Eventually.TrueAsync(async () => (await app.ConsumerHealthAsync()).Status == HealthStatus.Healthy, "the group reads again");
+
+        static bool IsOfGroup(string line) => line.Contains("crowded", StringComparison.Ordinal);
+    }
+
+    private static async Task<string[]> ClientsAsync(TestClient client)
+        => ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n');
+
+    private sealed class Idle : IEventHandler<Numbered>
+    {
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

@@ -1,0 +1,95 @@
+using System.Globalization;
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private static readonly TimeSpan s_soon = TimeSpan.FromMilliseconds(300);
+
+    [Fact]
+    public async Task An_event_whose_handler_failed_comes_again_as_the_second_delivery_of_the_same_event()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{retried}", 1, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{retried}"), new() { Group = "g", RetryDelay = s_soon },
+            (message, _) => message.DeliveryCount == 1 ? throw new InvalidOperationException("the first time")
+            : Task.CompletedTask);
+
+        await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is delivered again");
+
+        Assert.Equal([1, 2], group.Received.Select(m => m.DeliveryCount));
+        Assert.Single(group.Received.Select(m => (m.EventId, m.EntryId, m.Value)).Distinct());
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{retried}", "g") == 0, "the event is acknowledged");
+        Assert.False(await client.Database.KeyExistsAsync("{retried}:dead"));
+    }
+
+    [Fact]
+    public async Task An_event_that_fails_MaxDeliveries_times_goes_to_the_dead_letters()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{poison}", 7, 1);
+        var original = (await client.Database.StreamRangeAsync("{poison}")).Single();
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{poison}"),
+            new() { Group = "g", RetryDelay = s_soon, MaxDeliveries = 3 }, (_, _) => throw new InvalidOperationException("always"));
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{poison}:dead"), "the event is a dead letter");
+
+        var dead = (await client.Database.StreamRangeAsync("{poison}:dead")).Single().Fields();
+        Assert.Equal([1, 2, 3], group.Received.Select(m => m.DeliveryCount));
+        Assert.Equal("g", dead["dead_group"]);
+        Assert.Equal(original.Id, dead["dead_entry_id"]);
+        Assert.Equal("failed in 3 deliveries, the last time with InvalidOperationException: always", dead["dead_reason"]);
+        Assert.Equal("3", dead["dead_deliveries"]);
+        Assert.Contains(nameof(ConsumerGroupFailureTests), dead["dead_stack_trace"], StringComparison.Ordinal);
+        Assert.True(long.Parse(dead["dead_at_ms"], CultureInfo.InvariantCulture) > 1_700_000_000_000);
+        Assert.Equal(original.Fields(), dead.Where(f => !f.Key.StartsWith("dead_", StringComparison.Ordinal)).ToDictionary());
+        Assert.Equal(0, await client.Database.PendingAsync("{poison}", "g"));
+    }
+
+    [Fact]
+    public async Task An_event_that_kills_its_consumer_each_time_goes_to_the_dead_letters_though_the_name_stays_the_same()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.AppendNumbersAsync("{lethal}", 1, 1);
+        // Simulates a consumer that reads the event and crashes before it acknowledges the event. MinIdle is longer than the test.
+        await client.Database.ReadWithoutAcknowledgingAsync("{lethal}", "g", "stable", 1);
+        for (var life = 2; life <= 4; life++)
+        {
+            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"),
+                new() { Group = "g", Consumer = "stable", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1),
+                DrainTimeout = TimeSpan.Zero }, StuckAsync);
+            await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is delivered");
+            Assert.Equal(life, group.Received.Single().DeliveryCount);
+        }
+
+        await using var last = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"),
+            new() { Group = "g", Consumer = "stable", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1) });
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{lethal}:dead"), "the event is a dead letter");
+        Assert.Empty(last.Received);
+        var dead = (await client.Database.StreamRangeAsync("{lethal}:dead")).Single().Fields();
+        Assert.Equal(("not handled in 4 deliveries", "4"), (dead["dead_reason"], dead["dead_deliveries"]));
+
+        // As in a crash, the delivery never has a result.
+        static Task StuckAsync(Delivered<Numbered> message, CancellationToken cancellationToken) => new TaskCompletionSource().Task;
+    }
+
+    [Fact]
+    public async Task An_entry_that_the_dead_letters_cannot_take_stays_pending_and_goes_there_later()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.Database.StringSetAsync("{blocked}:dead", "not a stream");
+        await client.Database.StreamAddAsync("{blocked}", "a", "b");
+        await client.AppendNumbersAsync("{blocked}", 1, 1);
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{blocked}"),
+            new() { Group = "g", MaxConcurrency = 1, RetryDelay = s_soon });
+        await Eventually.TrueAsync(() => group.Received.Count == 1, "the next entry is handled");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{blocked}", "g") == 1, "the unreadable entry stays pending");
+        await client.Database.KeyDeleteAsync("{blocked}:dead");
+
+        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{blocked}:dead") == 1, "the event is a dead letter");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{blocked}", "g") == 0, "no event is pending");
+    }
+}

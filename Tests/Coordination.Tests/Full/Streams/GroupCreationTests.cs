@@ -1,0 +1,96 @@
+using System.Collections.Concurrent;
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using Microsoft.Extensions.DependencyInjection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+/// <summary>Tests that consumers can use an existing group even if they cannot create groups.</summary>
+public sealed class GroupCreationTests
+{
+    [Fact]
+    public async Task A_consumer_starts_and_reconnects_on_a_server_whose_memory_is_full()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        await PrepareAsync(client, "{full}");
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => client.Database.StreamAddAsync("{full}", "a", "b"));
+        Assert.Equal(RedisErrorKind.OutOfMemory, thrown.Kind);
+
+        for (var start = 0; start < 2; start++)
+        {
+            await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{full}"),
+                new() { Group = "g", BatchSize = 1, MaxConcurrency = 1 });
+            await Eventually.TrueAsync(() => group.Received.Count > 0, "the consumer handles events");
+            if (start == 1)
+            {
+                await KillReadersAsync(client, "{full}-g");
+                await Eventually.TrueAsync(async () => await client.Groups
+                    .DescribeAsync("{full}", "g") is { Lag: 0, Pending: 0 }, "the group has read and acknowledged all events");
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Group_that_starts_at_the_end_gets_the_events_that_precede_its_late_creation()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        var (topic, handler) = (Numbered.Topic("{late}"), new Recorder());
+        await admin.PublishAsync(topic, new Numbered(0));
+        // Unlike an outage, a missing permission lets the test publish before the group exists.
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-xgroup|create");
+        await using var host = await TestHost.StartAsync($"{own.ConnectionString},user=app,password=secret", redis => redis
+            .ConfigureEvent<Numbered>(topic.Configure).AddHandler<Numbered, Recorder>("g", group => group.StartAt = StartPosition.End)
+            .Services.AddSingleton(handler));
+
+        await host.Events.PublishAsync(new Numbered(1));
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "+xgroup|create");
+
+        await Eventually.TrueAsync(
+            async () => await admin.Groups.DescribeAsync("{late}", "g") is { Lag: 0, Pending: 0 }, "the group has caught up");
+        Assert.Equal([1], handler.Numbers);
+    }
+
+    [Fact]
+    public async Task A_consumer_needs_no_permission_to_create_a_group_that_exists()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        await PrepareAsync(admin, "{permitted}");
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-xgroup|create");
+        await using var client = await TestClient.ConnectAsync($"{own.ConnectionString},user=app,password=secret");
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{permitted}"), new() { Group = "g" });
+
+        await Eventually.TrueAsync(() => group.Received.Count == 200, "the group has read and acknowledged all events");
+    }
+
+    private static async Task PrepareAsync(TestClient client, string stream)
+    {
+        await client.AppendNumbersAsync(stream, 0, 200);
+        await client.Database.StreamCreateConsumerGroupAsync(stream, "g", "0");
+    }
+
+    private static async Task KillReadersAsync(TestClient client, string name)
+    {
+        var clients = ((string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!).Split('\n');
+        foreach (var reader in clients.Where(c => c.Contains(name, StringComparison.Ordinal)))
+        {
+            await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", reader.Split(' ')[0]["id=".Length..]);
+        }
+    }
+
+    private sealed class Recorder : IEventHandler<Numbered>
+    {
+        public ConcurrentQueue<int> Numbers { get; } = [];
+
+        public Task HandleAsync(Numbered message, EventContext context, CancellationToken cancellationToken)
+        {
+            Numbers.Enqueue(message.Number);
+            return Task.CompletedTask;
+        }
+    }
+}

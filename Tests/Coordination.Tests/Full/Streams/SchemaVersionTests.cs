@@ -1,0 +1,46 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBase, IClassFixture<RedisFixture>
+{
+    [Fact]
+    public async Task Two_versions_of_a_consumer_run_side_by_side_and_the_newer_one_handles_what_the_older_does_not_know()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        // With MaxDeliveries = 1, the events would become dead letters if deliveries to the older instance counted.
+        await using var older = new RunningGroup<Named>(client, First("{rolling}"),
+            new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(3) });
+        await client.PublishAsync(Second("{rolling}"), Enumerable.Range(0, 20).Select(n => new NamedParts("Alan", $"{n}")));
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{rolling}", "g") == 20,
+            "the older instance has read the events");
+        Assert.Empty(older.Received);
+
+        await using var newer = new RunningGroup<NamedParts>(client, Second("{rolling}"),
+            new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(3) });
+        await client.PublishAsync(First("{rolling}"), Enumerable.Range(20, 20).Select(n => new Named($"Alan {n}")));
+
+        await Eventually.TrueAsync(() => older.Received.Count + newer.Received.Count == 40, "all events are handled");
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{rolling}", "g") == 0, "no event is pending");
+        Assert.Equal(Enumerable.Range(0, 40), older.Received.Select(m => m.Value.Name["Alan ".Length..])
+            .Concat(newer.Received.Select(m => m.Value.Last)).Select(int.Parse).Order());
+        Assert.False(await client.Database.KeyExistsAsync("{rolling}:dead"));
+    }
+
+    [Fact]
+    public async Task A_newer_version_that_nobody_comes_to_know_goes_to_the_dead_letters_after_a_while()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await client.PublishAsync(Second("{unknown}"), new NamedParts("Alan", "Turing"));
+        await using var older = new RunningGroup<Named>(client, First("{unknown}"),
+            new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1), NewerVersionsWait = TimeSpan.FromSeconds(5) });
+        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{unknown}", "g") == 1, "the event is postponed");
+
+        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{unknown}:dead"), "the event is a dead letter");
+
+        var letter = (await client.Database.StreamRangeAsync("{unknown}:dead")).Single();
+        Assert.Contains("unknown schema version '2'", letter.Fields()["dead_reason"], StringComparison.Ordinal);
+        var waited = long.Parse(((string)letter.Id!).Split('-')[0]) - long.Parse(letter.Fields()["dead_entry_id"].Split('-')[0]);
+        Assert.True(waited >= 4900, $"after {waited} ms");
+    }
+}

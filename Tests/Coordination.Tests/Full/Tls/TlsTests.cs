@@ -1,0 +1,100 @@
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using AspireRedis.Topology;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace AspireRedis.Coordination.Tests.Full.Tls;
+
+/// <summary>Tests each kind of connection over TLS once. With <c>REDIS_TLS=1</c>, all tests use TLS.</summary>
+public sealed class TlsTests
+{
+    private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
+
+    [Fact]
+    public async Task A_cluster_is_followed_over_TLS_and_its_nodes_send_each_other_keys()
+    {
+        await using var cluster = await LocalCluster.StartAsync(
+            RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates, ServerSettings = ["appendfsync no"] }));
+        await using var client = await TestClient.ConnectAsync(cluster.Topology.ConnectionString);
+        await using var writer = client.CreateWriter();
+        foreach (var tag in Tags.OfAll(cluster))
+        {
+            await using var lease = await client.Leases.AcquireAsync($"tls:{tag}");
+            Assert.Equal(1, (int)await writer.EvaluateAsync(s_count, [$"count:{tag}"], [], Durability.Replica, default));
+        }
+
+        var moved = Tags.OfAll(cluster)[0];
+        await cluster.MoveSlotAsync(KeySlot.Of(moved), cluster.Topology.Primaries[0], cluster.Topology.Primaries[1]);
+        Assert.Equal(2, (int)await writer.EvaluateAsync(s_count, [$"count:{moved}"], [], Durability.Replica, default));
+    }
+
+    [Fact]
+    public async Task Cluster_nodes_that_announce_a_host_name_need_a_certificate_for_the_name_only()
+    {
+        using var directory = new TemporaryDirectory();
+        var tls = TestRunTls.Authority.Write(directory.Path, ["127.0.0.1"]);
+        await using var cluster = await LocalCluster.StartAsync(
+            RedisClusterTopology.Create(new()
+            {
+                Tls = tls, ReplicasPerPrimary = 0, ServerSettings = ["appendfsync no", "cluster-announce-hostname localhost"],
+            }));
+        // Replaces the certificate after the cluster was formed, because the tools that form the cluster connect by IP address.
+        TestRunTls.Authority.Write(directory.Path, ["localhost"]);
+        foreach (var node in cluster.Topology.Nodes)
+        {
+            await cluster[node].ExecuteAsync(default, "CONFIG", "SET", "tls-cert-file", tls.CertificateFile, "tls-key-file", tls.KeyFile);
+        }
+
+        await using var client = await TestClient.ConnectAsync(
+            $"localhost:{cluster.Topology.Nodes[0].Port},topology=cluster,sslCaFile={tls.CaFile}");
+
+        foreach (var tag in Tags.OfAll(cluster))
+        {
+            await using var lease = await client.Leases.AcquireAsync($"tls:{tag}");
+        }
+    }
+
+    [Fact]
+    public async Task Servers_and_Sentinels_that_ask_for_a_certificate_get_that_of_the_client()
+    {
+        await using var own = await OwnServers.StartAsync(new()
+        {
+            Replicas = 1, Sentinels = 1, Tls = TestRunTls.Certificates with { RequiresClientCertificate = true },
+        });
+        await using var client = await RedisDeployment.ConnectAsync(own.ConnectionString);
+        await client.RunAsync("key", d => d.PingAsync(), repeatable: true);
+
+        await using var nobody = await RedisDeployment.ConnectAsync(
+            $"{own.Redis.Topology.Primary.Address},sslCaFile={TestRunTls.Certificates.CaFile}");
+        var refusal = await Assert.ThrowsAsync<RedisUnavailableException>(() => nobody.RunAsync("key", d => d.PingAsync(), repeatable: true));
+        Assert.Contains("sslCertificateFile", refusal.Message, StringComparison.Ordinal);
+    }
+
+    /// <summary>
+    /// Uses a slow link to simulate a busy machine. A client that abandons each connection attempt after one second would never connect.
+    /// </summary>
+    [Fact]
+    public async Task A_handshake_may_take_longer_than_the_pause_between_two_attempts()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Tls = TestRunTls.Certificates });
+        await using var line = new RegionLink { Latency = TimeSpan.FromMilliseconds(700) };
+        await using var client = await RedisDeployment.ConnectAsync(
+            $"{line.Add(own.Redis.Topology.Primary.Address)},sslCaFile={TestRunTls.Certificates.CaFile}");
+
+        await Eventually.HoldsAsync(() => client.RunAsync("key", d => d.PingAsync(), repeatable: true), "the client is connected");
+    }
+
+    [Fact]
+    public async Task Lock_nodes_vote_over_TLS()
+    {
+        await using var own = await OwnServers.StartAsync(RedlockNodes.Of(3) with { Tls = TestRunTls.Certificates });
+        var options = new RedlockOptions { RestartedNodes = RestartedNodes.CountAtOnce };
+        options.AddNodes(string.Join(';', own.Redis.Topology.LockNodeConnectionStrings));
+        await using var leases = new RedlockProvider(options, TimeProvider.System, NullLogger<RedlockProvider>.Instance);
+
+        await using var lease = await leases.AcquireAsync("tls:lease");
+
+        Assert.Null(await leases.TryAcquireAsync("tls:lease"));
+    }
+}

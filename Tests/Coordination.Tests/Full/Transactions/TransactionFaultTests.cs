@@ -1,0 +1,171 @@
+using System.Diagnostics;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Transactions;
+
+public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private readonly string _name = $"t{Guid.NewGuid():N}";
+
+    [Fact]
+    public async Task Lost_reply_leaves_one_effect_even_if_another_writer_came_in_between()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        var lost = proxy.LoseReplyTo("schema_version", () => other.Store.TransactAsync(tx => tx.CreditAsync("a", 10)));
+
+        Assert.Equal(1, await host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        await lost;
+        Assert.Equal(11, await other.Store.BalanceAsync("a"));
+        Assert.Equal(2, await other.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Attempt_that_the_network_delayed_does_nothing_after_its_retry()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Events.PublishAsync(new Credited("loaded"));
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("schema_version", network.Task);
+        var publishing = host.Events.PublishAsync(new Credited("a"));
+        await sent;
+        proxy.DisconnectClients();
+        await publishing;
+        await host.Events.PublishAsync(new Credited("later"));
+        var scripts = await ScriptsAsync();
+
+        network.SetResult();
+
+        await Eventually.TrueAsync(async () => await ScriptsAsync() != scripts, "the delayed attempt arrives");
+        Assert.Equal(3, await other.Database.StreamLengthAsync($"events:{_name}:{{default}}"));
+
+        async Task<string> ScriptsAsync() => ((string)(await other.Database.ExecuteAsync("INFO", "commandstats"))!)
+            .Split('\n').First(line => line.StartsWith("cmdstat_evalsha:", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Commit_that_needs_no_receipt_writes_nothing()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+
+        var failed = await client.Deployment.EvaluateAsync(RedisScript.Load<RedisStorage>("commit"), [_name], [0, 60_000, "free", 1, 0]);
+
+        Assert.Equal("", (string?)failed);
+        Assert.False(await client.Database.KeyExistsAsync(_name));
+    }
+
+    [Fact]
+    public async Task Default_durability_waits_for_a_replica_also_after_a_read()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var host = await TestHost.StartAsync(own.ConnectionString,
+            app => app.Services.Configure<DurableWriterOptions>(options => options.AcknowledgeTimeout = TimeSpan.FromMilliseconds(200)));
+        own.Redis[own.Redis.Topology.Replicas[0]].Freeze();
+
+        await Assert.ThrowsAsync<NotDurableException>(() => host.Store.TransactAsync(tx => tx.CreditAsync("a")));
+        await Assert.ThrowsAsync<NotDurableException>(() => host.Store.TransactAsync(tx => tx.BalanceAsync("a")));
+
+        Assert.Equal(2, await host.Store.TransactAsync(tx => tx.CreditAsync("a"), new TransactionOptions { Durability = Durability.Memory }));
+    }
+
+    [Fact]
+    public async Task Full_server_refuses_a_whole_commit_but_allows_reads_and_deletions()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var host = await StartAsync(own.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await host.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(RedisErrorKind.OutOfMemory, thrown.Kind);
+        Assert.Equal(1, await host.Store.TransactAsync(tx => tx.BalanceAsync("a")));
+        await host.Store.WriteAsync(tx => tx.Delete<Account>("a"));
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Missing_permission_for_the_last_change_prevents_the_first()
+    {
+        await using var admin = await StartAsync(redis.ConnectionString);
+        await admin.Database.ExecuteAsync("ACL", "SETUSER", _name, "on", ">secret", "~*", "&*", "+@all", "-xadd");
+        await using var host = await StartAsync($"{redis.ConnectionString},user={_name},password=secret");
+
+        var thrown = await Assert.ThrowsAsync<RedisServerException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Contains($"XADD on events:{_name}", thrown.Message, StringComparison.Ordinal);
+        Assert.Null(await admin.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Caller_that_waits_for_a_record_appears_as_a_waiter_of_its_lock()
+    {
+        await using var host = await StartAsync(redis.ConnectionString);
+        using var telemetry = new Telemetry();
+        var gate = new TaskCompletionSource();
+        var first = host.Store.TransactAsync(async tx => await tx.CreditAsync("a") + await gate.Task.ContinueWith(_ => 0, TaskScheduler.Default));
+        using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
+
+        var second = host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+
+        Assert.Contains(("redis.lock.contentions", 1), telemetry.Values);
+        gate.SetResult();
+        await Task.WhenAll(first, second);
+        Assert.Equal([$"lease acquire lock:{_name}", $"send events:{_name}", "transaction"], telemetry.OperationsOf(root).Select(s => s.DisplayName));
+        Assert.Same(root, Activity.Current);
+    }
+
+    [Fact]
+    public async Task Outcome_is_unknown_if_Redis_stays_unavailable_after_a_lost_reply()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        _ = proxy.LoseReplyTo("schema_version", () => Task.Run(proxy.Dispose));
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));
+
+        Assert.Equal(1, await other.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Cancelled_transaction_never_commits_under_the_next_holders_lock()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        var (network, name) = (new TaskCompletionSource(), $"lock:{_name}");
+        var sent = proxy.Delay("schema_version", network.Task);
+        using var cancellation = new CancellationTokenSource();
+        var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), new TransactionOptions { Locks = [name] }, cancellation.Token);
+        await sent;
+        await cancellation.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
+        // Stands for the expiry of the lock.
+        Assert.True(await other.Database.KeyDeleteAsync($"{name}:{{default}}"));
+        await using var next = await other.Leases.AcquireAsync(name);
+
+        network.SetResult();
+
+        // This read follows the commit on the same connection.
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    private static async Task<long> CreditAsync(IRedisTransaction tx, string id)
+    {
+        var balance = await tx.CreditAsync(id);
+        tx.Publish(new Credited(id));
+        return balance;
+    }
+
+    private Task<TestHost> StartAsync(string connectionString) => TestHost.StartAsync(connectionString, app => app.Named(_name));
+}

@@ -1,0 +1,223 @@
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Long.DurableWrites;
+
+/// <summary>
+/// Tests which replicas a write waits for while replicas join, leave and are promoted. The library does not query the primary for its
+/// replicas before each write (see docs/decisions.md).
+/// </summary>
+public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
+    : WhoMustAcknowledgeTestBase(redis), IClassFixture<SentinelFixture>
+{
+    private static readonly RedisScript s_add = RedisScript.Load<TestClient>("add", repeatable: true);
+
+    [Fact]
+    public Task A_frozen_replica_is_required_until_Sentinels_report_it_down_and_again_after_it_thaws() => LostReplicaAsync(isFrozen: true);
+
+    [Fact]
+    public async Task One_that_is_set_aside_does_not_acknowledge_for_one_that_could_be_promoted()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_hasty);
+        await BothMustAcknowledgeAsync(client, writer);
+        var aside = await AReplicaAsync();
+        var primary = await redis.Redis.CurrentPrimaryAsync();
+        var other = redis.Redis[redis.Redis.Topology.Servers.Single(n => n != primary && n != aside.Node)];
+        try
+        {
+            await SetPriorityAsync(0);
+            await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica cannot be promoted", s_bound);
+            await CountAsync(writer);
+
+            other.Freeze();
+            var thrown = await Assert.ThrowsAsync<NotDurableException>(() => CountAsync(writer));
+            Assert.Equal((1, 0), (thrown.Required, thrown.Acknowledged));
+            other.Thaw();
+            await Eventually.HoldsAsync(() => CountAsync(writer), "the replica acknowledges writes again");
+
+            // Suspending a replica that does not count must not affect writes.
+            aside.Freeze();
+            await CountAsync(writer);
+            aside.Thaw();
+        }
+        finally
+        {
+            aside.Thaw();
+            other.Thaw();
+            await SetPriorityAsync(100);
+        }
+
+        Task SetPriorityAsync(int priority) => aside.ExecuteAsync(default, "CONFIG", "SET", "replica-priority", $"{priority}");
+    }
+
+    [Fact]
+    public async Task A_replica_that_follows_again_is_waited_for_before_the_Sentinels_know()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_hasty);
+        await BothMustAcknowledgeAsync(client, writer);
+        var replica = await AReplicaAsync();
+        await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(replica.Node));
+        var password = await CutOffAsync(admin);
+        await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica has no link to the primary", s_bound);
+        Sentinels(s => s.Freeze());
+        await Eventually.HoldsAsync(() => CountAsync(writer), "the other replica's acknowledgement is enough", s_bound);
+
+        await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
+        await Eventually.TrueAsync(async () => ReplicationInfo.Parse(
+            (await client.Shard.InfoAsync("replication", default)).Info).InSync.Count == 2, "the replica is connected again");
+        await Eventually.HoldsAsync(() => CountAsync(writer), "both replicas acknowledge writes", s_bound);
+        replica.Freeze();
+
+        await OneOfTwoAsync(writer);
+        Assert.Equal(1, Promotable(client));
+    }
+
+    [Fact]
+    public async Task What_is_acknowledged_is_on_a_replica_that_was_promoted_although_its_primary_lives()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_hasty);
+        await BothMustAcknowledgeAsync(client, writer);
+        var promoted = await AReplicaAsync();
+        await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(promoted.Node));
+        // Promotes a replica without notifying this client. After a few seconds, the Sentinels turn the server into a replica again.
+        await admin.Database.ExecuteAsync("REPLICAOF", "NO", "ONE");
+        var refused = 0;
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                try
+                {
+                    var count = await CountAsync(writer);
+                    Assert.Equal(count, (int)await admin.Database.StringGetAsync("acknowledged"));
+                    return true;
+                }
+                catch (NotDurableException e)
+                {
+                    Assert.Equal((2, 1), (e.Required, e.Acknowledged));
+                    refused++;
+                    return false;
+                }
+            },
+            "both replicas are in sync again", s_bound);
+        Assert.NotEqual(0, refused);
+    }
+
+    [Fact]
+    public async Task A_connection_that_is_opened_after_a_replica_was_promoted_waits_for_it_too()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter(s_hasty);
+        await BothMustAcknowledgeAsync(client, writer);
+        var promoted = await AReplicaAsync();
+        await using var admin = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(promoted.Node));
+        // Cuts the link first, because the Sentinels query disconnected replicas every second and therefore detect the promotion quickly.
+        var password = await CutOffAsync(admin);
+        await Eventually.TrueAsync(() => Promotable(client) == 1, "the Sentinels know that the replica has no link to the primary", s_bound);
+        await admin.Database.ExecuteAsync("REPLICAOF", "NO", "ONE");
+        await admin.Database.ExecuteAsync("CONFIG", "SET", "masterauth", password);
+        await Eventually.TrueAsync(
+            () => Promotable(client, promoted.Node.Address.ToString()) == 2, "a Sentinel reports that the replica is a primary", s_bound);
+        // Otherwise, the Sentinels would turn the server into a replica again.
+        Sentinels(s => s.Freeze());
+
+        var clients = (string)(await client.Database.ExecuteAsync("CLIENT", "LIST"))!;
+        var first = Assert.Single(clients.Split('\n'), line => line.Contains(":durable-writer", StringComparison.Ordinal));
+        await client.Database.ExecuteAsync("CLIENT", "KILL", "ID", first.Split(' ')[0]["id=".Length..]);
+        // This write may be the one that notices the closed connection.
+        await Assert.ThrowsAnyAsync<Exception>(() => CountAsync(writer));
+
+        var thrown = await Assert.ThrowsAsync<NotDurableException>(() => CountAsync(writer));
+
+        Assert.Equal((2, 1), (thrown.Required, thrown.Acknowledged));
+        Assert.Equal("master", (string?)(await admin.Database.ExecuteAsync("ROLE"))[0]);
+    }
+
+    [Fact]
+    public async Task Failovers_lose_nothing_that_was_acknowledged_to_many_writers()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        await using var writer = client.CreateWriter();
+        var acknowledged = new System.Collections.Concurrent.ConcurrentQueue<int>();
+        var next = 0;
+        using var stopping = new CancellationTokenSource();
+        var writing = Task.WhenAll(Enumerable.Range(0, 50).Select(_ => Task.Run(async () =>
+        {
+            while (!stopping.IsCancellationRequested)
+            {
+                var number = Interlocked.Increment(ref next);
+                try
+                {
+                    await writer.EvaluateAsync(s_add, ["many"], [number], Durability.Replica, default);
+                    acknowledged.Enqueue(number);
+                }
+                catch (Exception e) when (e is NotDurableException or RedisUnavailableException or RedisOutcomeUnknownException)
+                {
+                    // Unacknowledged writes do not count.
+                }
+            }
+        })));
+        for (var i = 0; i < 3; i++)
+        {
+            await WritesGoOnAsync();
+            var before = await redis.Redis.CurrentPrimaryAsync();
+            var sentinel = redis.Redis.Topology.Sentinels[i];
+            await using var connection = await ConnectionMultiplexer.ConnectAsync(
+                redis.Redis.Topology.ConnectionStringOf(sentinel), o => o.CommandMap = CommandMap.Sentinel);
+            // Repeats the command if the failover fails, which may happen on a busy machine. Sentinel does not retry a failover that was
+            // requested with this command.
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    await connection.GetServer(sentinel.Host, sentinel.Port).SentinelFailoverAsync(
+                        redis.Redis.Topology.Options.ServiceName).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    return await redis.Redis.CurrentPrimaryAsync() != before;
+                },
+                "another server is the primary", s_bound);
+            await redis.Redis.WaitForPrimaryOtherThanAsync(before);
+            await redis.Redis.WaitUntilCompleteAsync();
+        }
+        await WritesGoOnAsync();
+        await stopping.CancelAsync();
+        await writing;
+
+        var present = (await client.Database.SetMembersAsync("many")).Select(v => (int)v).ToHashSet();
+        Assert.DoesNotContain(acknowledged, i => !present.Contains(i));
+
+        Task WritesGoOnAsync()
+        {
+            var before = acknowledged.Count;
+            return Eventually.TrueAsync(() => acknowledged.Count > before + 1000, "writes are acknowledged", s_bound);
+        }
+    }
+
+    /// <summary>
+    /// Gives a replica a wrong password, so that it loses its link to the primary but is not reconfigured by the Sentinels. Returns the
+    /// correct password.
+    /// </summary>
+    private static async Task<string> CutOffAsync(TestClient replica)
+    {
+        var password = (string?)(await replica.Database.ExecuteAsync("CONFIG", "GET", "masterauth"))[1];
+        await replica.Database.ExecuteAsync("CONFIG", "SET", "masterauth", "wrong");
+        await replica.Database.ExecuteAsync("CLIENT", "KILL", "TYPE", "master");
+        return password ?? "";
+    }
+
+    private static async Task OneOfTwoAsync(DurableWriter writer)
+    {
+        var thrown = await Assert.ThrowsAsync<NotDurableException>(() => CountAsync(writer));
+        Assert.Equal((2, 1), (thrown.Required, thrown.Acknowledged));
+    }
+
+    private void Sentinels(Action<RedisProcess> action)
+    {
+        foreach (var sentinel in redis.Redis.Topology.Sentinels)
+        {
+            action(redis.Redis[sentinel]);
+        }
+    }
+}

@@ -1,0 +1,14 @@
+using AspireRedis.Harness;
+using Xunit.Abstractions;
+
+namespace AspireRedis.Coordination.Tests.Long.Managed;
+
+/// <summary>Tests services that get only one address of their Redis, as from a vendor.</summary>
+public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBase(output)
+{
+    [ProgramTheory(RequiredProgram.Python)]
+    [InlineData("drop")]
+    [InlineData("late")]
+    [InlineData("dns")]
+    public Task Work_resumes_after_the_other_kinds_of_failover(string mode) => FailOverAsync(mode);
+}

@@ -1,0 +1,21 @@
+using System.Text.Json;
+using Microsoft.Extensions.Logging.Abstractions;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Support;
+
+/// <summary>A channel for <see cref="Said"/>, as one client uses it.</summary>
+internal sealed class TestChannel(RedisDeployment deployment, string name, bool sharded = false, int capacity = 1000)
+{
+    private readonly ChannelTypes _types = new(
+        new Dictionary<Type, ChannelOptions> { [typeof(Said)] = new() { Name = name, Sharded = sharded, Capacity = capacity } },
+        JsonSerializerOptions.Web);
+
+    public RedisChannel Channel => _types.Of(typeof(Said)).Channel;
+
+    private RedisChannels Channels => new(deployment, _types, NullLogger<RedisChannels>.Instance);
+
+    public Task SendAsync(Said said) => Channels.SendAsync(said);
+
+    public Task<IAsyncDisposable> SubscribeAsync(Listener listener) => Channels.SubscribeAsync(listener);
+}

@@ -1,0 +1,10 @@
+namespace AspireRedis.Harness;
+
+/// <summary>A program that some tests need in addition to the .NET SDK and Redis.</summary>
+public enum RequiredProgram
+{
+    Chromium,
+    PostgreSql,
+    Python,
+    Fuzzer,
+}

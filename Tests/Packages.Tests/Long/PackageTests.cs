@@ -1,0 +1,54 @@
+using System.IO.Compression;
+using System.Xml.Linq;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Packages.Tests.Long;
+
+/// <summary>Tests the packages that <c>dotnet pack</c> creates.</summary>
+[Collection(PackedPackagesCollection.Name)]
+public sealed class PackageTests(PackedPackages packages)
+{
+    private static readonly string[] s_packages = ["AspireRedis.AspNetCore", "AspireRedis.Coordination", "AspireRedis.DistributedLock",
+        "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
+
+    [Fact]
+    public void These_and_no_others_are_packed_with_their_symbols()
+        => Assert.Equal(
+            s_packages.SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" }),
+            Directory.EnumerateFiles(packages.Feed).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal));
+
+    [Theory]
+    [InlineData("AspireRedis.AspNetCore", "src/AspNetCore")]
+    [InlineData("AspireRedis.Coordination", "src/Coordination")]
+    [InlineData("AspireRedis.DistributedLock", "src/DistributedLock")]
+    [InlineData("AspireRedis.Hosting", "src/Hosting")]
+    [InlineData("AspireRedis.Regions", "src/Regions")]
+    [InlineData("AspireRedis.Testing", "src/Testing")]
+    [InlineData("AspireRedis.Topology", "src/Topology")]
+    public void A_package_says_what_it_is(string package, string folder)
+    {
+        using var zip = ZipFile.OpenRead(Path.Combine(packages.Feed, $"{package}.{packages.Version}.nupkg"));
+        using var nuspec = zip.GetEntry($"{package}.nuspec")!.Open();
+        var metadata = XDocument.Load(nuspec).Root!.Elements().Single(e => e.Name.LocalName == "metadata");
+        string Of(string name) => metadata.Elements().Single(e => e.Name.LocalName == name).Value;
+
+        Assert.Equal("MIT", Of("license"));
+        Assert.Equal("README.md", Of("readme"));
+        Assert.True(Of("description").Length > 60);
+        Assert.Contains("redis", Of("tags").Split(' '));
+        Assert.NotNull(zip.GetEntry($"lib/net10.0/{package}.dll"));
+        Assert.NotNull(zip.GetEntry($"lib/net10.0/{package}.xml"));
+        using var readme = new StreamReader(zip.GetEntry("README.md")!.Open());
+        Assert.Equal(File.ReadAllText(Path.Combine(Repository.Root, folder, "README.md")), readme.ReadToEnd());
+        var dependencies = metadata.Descendants().Where(e => e.Name.LocalName == "dependency")
+            .ToDictionary(d => d.Attribute("id")!.Value, d => d.Attribute("version")!.Value);
+        // Our packages use each other's internals, so they must all have exactly the same version.
+        Assert.All(dependencies.Where(d => s_packages.Contains(d.Key)), d => Assert.Equal($"[{packages.Version}]", d.Value));
+        // A package must depend only on the packages that its project references, not on every package whose version is pinned in this
+        // repository.
+        var project = XDocument.Load(Directory.EnumerateFiles(Path.Combine(Repository.Root, folder), "*.csproj").Single());
+        Assert.Equal(
+            project.Descendants("PackageReference").Select(r => r.Attribute("Include")!.Value).Order(StringComparer.Ordinal),
+            dependencies.Keys.Except(s_packages).Order(StringComparer.Ordinal));
+    }
+}

@@ -1,0 +1,60 @@
+using System.Globalization;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Packages.Tests.Support;
+
+/// <summary>
+/// Packs the solution once into a folder that test projects use as a package source. Uses a new version each time, so that the packages
+/// cannot come from a cache.
+/// </summary>
+public sealed class PackedPackages : IAsyncLifetime
+{
+#if DEBUG
+    private const string Configuration = "Debug";
+#else
+    private const string Configuration = "Release";
+#endif
+
+    private readonly TemporaryDirectory _directory = new();
+
+    /// <summary>Gets the version of all packages.</summary>
+    public string Version { get; } = $"0.1.0-test.{DateTime.UtcNow.Ticks.ToString(CultureInfo.InvariantCulture)}";
+
+    /// <summary>Gets the folder that contains the packages.</summary>
+    public string Feed => Path.Combine(_directory.Path, "feed");
+
+    /// <summary>Gets the folder for the test projects that use the packages.</summary>
+    public string Projects => Path.Combine(_directory.Path, "projects");
+
+    public async Task InitializeAsync()
+    {
+        Directory.CreateDirectory(Feed);
+        Directory.CreateDirectory(Projects);
+        // The solution has already been built together with the tests.
+        await DotNet.RunAsync(Repository.Root,
+            "pack", "AspireRedis.sln", "--no-build", "-c", Configuration, "-o", Feed, $"-p:PackageVersion={Version}", "--nologo");
+        // Adds the folder to the machine's package sources. Uses a separate cache for our packages, and the machine's cache for all others.
+        var cache = (await DotNet.RunAsync(Projects, "nuget", "locals", "global-packages", "--list", "--force-english-output")).Trim()
+            .Split(": ", 2)[1];
+        await File.WriteAllTextAsync(Path.Combine(Projects, "NuGet.config"),
+            $"""
+            <configuration>
+              <config>
+                <add key="globalPackagesFolder" value="{Path.Combine(_directory.Path, "cache")}" />
+              </config>
+              <fallbackPackageFolders>
+                <add key="machine" value="{cache}" />
+              </fallbackPackageFolders>
+              <packageSources>
+                <add key="packed" value="{Feed}" />
+              </packageSources>
+            </configuration>
+            """);
+    }
+
+    public Task DisposeAsync()
+    {
+        _directory.Dispose();
+        return Task.CompletedTask;
+    }
+}

@@ -1,0 +1,111 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Playwright;
+using Xunit;
+using static AspireRedis.Pages.Tests.Support.PageHost;
+using static Microsoft.Playwright.Assertions;
+
+namespace AspireRedis.Pages.Tests.Full;
+
+/// <summary>Tests the page in a real browser.</summary>
+public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
+{
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Operator_finds_and_repairs_an_email_with_only_the_keyboard()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new("order-7", "Wrong"), new("order-8", "Other"));
+        await host.Publisher.PublishAsync(new OrderPlaced("order-7", 10));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.SearchAsync("order-7");
+        await tab.ShowsAsync("The search is complete.");
+        // One row for each group, and none for the acknowledged entry of the dead letter.
+        await Expect(tab.Page.Locator("tbody small")).ToHaveTextAsync(["mails → mailers", $"{Orders} → payments", $"{Orders} → sales"]);
+        await tab.AssertAccessibleAsync();
+        await tab.PressAsync(tab.Button("mail-requested"));
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("The mail server has rejected 'Wrong'");
+        await tab.PressAsync(tab.Button("Edit and requeue"));
+        await tab.Page.Keyboard.PressAsync("Tab");
+        await tab.Page.Keyboard.PressAsync("Control+A");
+        await tab.Page.Keyboard.TypeAsync("Right");
+        await tab.PressAsync(tab.Button("Requeue with changes"));
+
+        await tab.ShowsAsync("The event was requeued");
+        await Eventually.TrueAsync(() => !host.Mailer.Sent.IsEmpty, "the email is sent");
+        Assert.Equal(new("order-7", "Right"), Assert.Single(host.Mailer.Sent).Mail);
+        await tab.PressAsync(tab.Link("Overview"));
+        await tab.PressAsync(tab.Button("Pause mailers"));
+        await tab.ShowsAsync("The group mailers of mails is paused");
+        await Expect(tab.Button("Resume mailers")).ToBeFocusedAsync();
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Deleting_needs_confirmation_and_covers_only_the_search()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync(new("1", "Spam"), new("2", "Spam"), new("3", "Keep"));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.SearchAsync("spam");
+
+        await tab.Button("Delete all dead").ClickAsync();
+        await tab.ShowsAsync("Delete all dead letters that match “spam”?");
+        await tab.Page.Keyboard.PressAsync("Enter");
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToHaveCountAsync(0);
+        await tab.Button("Delete all dead").ClickAsync();
+        Assert.Empty(host.Audit);
+        await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
+
+        await tab.ShowsAsync("Deleted 2 dead letters.");
+        Assert.Equal("Keep", Assert.Single(await host.EventsAsync("dead")).Field("subject"));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Viewer_sees_markup_as_text_and_no_actions()
+    {
+        const string Hostile = "<img src=x onerror=alert(1)>";
+        await using var host = await StartAsync(mails: Hostile);
+        await host.KillAsync(new MailRequested(Hostile, Hostile));
+        await using var lease = await host.Get<ILeaseProvider>().AcquireAsync(Hostile);
+        await host.Get<IRecurringJobs>().SetAsync("reports/leap-day", Hostile, "0 0 29 2 *");
+        await using var tab = await OpenPage.SignInAsync(chromium, host, "vic");
+
+        foreach (var (view, title) in new[] { ("Overview", "to look at"), ("Jobs", "Recurring"), ("Locks", "Locks"), ("Events", "Events") })
+        {
+            await tab.Link(view).ClickAsync();
+            await Expect(tab.Page.Locator("h1")).ToContainTextAsync(title);
+            await Expect(tab.Page.Locator("table")).ToContainTextAsync(Hostile);
+            await AssertHarmlessAsync();
+        }
+        await tab.Button("mail-requested").ClickAsync();
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync(Hostile);
+        await AssertHarmlessAsync();
+
+        async Task AssertHarmlessAsync()
+        {
+            await Expect(tab.Page.Locator("img[src=x]")).ToHaveCountAsync(0);
+            await Expect(tab.Page.Locator("button:text-matches('Pause|Run|Requeue|Delete')")).ToHaveCountAsync(0);
+        }
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Dead_letter_links_to_its_trace_and_is_deleted_after_confirmation()
+    {
+        const string Trace = "0af7651916cd43dd8448eb211c80319c";
+        await using var host = await StartAsync();
+        await host.Get<RedisDeployment>().Database.StreamAddAsync(
+            $"{Mails}:{{orders:0}}", [new("schema_version", 0), new("traceparent", $"00-{Trace}-b7ad6b7169203331-01")]);
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("has 1 dead letter").ClickAsync();
+        await tab.Button("Event without a type").ClickAsync();
+        await Expect(tab.Link(Trace)).ToHaveAttributeAsync("href", $"https://traces.example/detail/{Trace}");
+
+        await tab.Button("Delete").Last.ClickAsync();
+        await tab.ShowsAsync("Delete this dead letter?");
+        Assert.Empty(host.Audit);
+        await tab.Button("Delete").Last.ClickAsync();
+
+        await tab.ShowsAsync("The dead letter was deleted.");
+        Assert.Empty(await host.EventsAsync("dead"));
+    }
+}

@@ -1,0 +1,228 @@
+using System.Net.Http.Json;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using AspireRedis.Harness;
+using Microsoft.Playwright;
+using Xunit;
+using static Microsoft.Playwright.Assertions;
+
+namespace AspireRedis.Pages.Tests.Full;
+
+/// <summary>Tests the home page of Orders.Api in a real browser, with the running AppHost.</summary>
+[Collection(nameof(StartedAppHost))]
+public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ShopPageTestBase(host, chromium), IClassFixture<Chromium>
+{
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Who_buys_by_keyboard_sees_the_order_go_to_mailed_and_others_see_the_stock_fall()
+    {
+        await host.PutAsync("page-chair", 7);
+        await using var mine = await OpenAsync();
+        await using var other = await OpenAsync();
+        var product = Product(mine.Page, "page-chair");
+        await Expect(Stock(other.Page, "page-chair")).ToHaveTextAsync("7");
+
+        // Navigates to the button with the Tab key only. Each focused element must have a visible outline.
+        var buy = product.GetByRole(AriaRole.Button, new() { Name = "Buy one: page-chair" });
+        await Expect(buy).ToBeEnabledAsync();
+        for (var presses = 0; !await buy.EvaluateAsync<bool>("button => button === document.activeElement"); presses++)
+        {
+            Assert.True(presses < 60, "The Tab key does not reach the button.");
+            await mine.Page.Keyboard.PressAsync("Tab");
+            Assert.Equal("solid 3px", await mine.Page.EvaluateAsync<string>(
+                "() => { const s = getComputedStyle(document.activeElement); return `${s.outlineStyle} ${s.outlineWidth}`; }"));
+        }
+        await mine.Page.Keyboard.PressAsync("Enter");
+
+        await Expect(mine.Page.Locator("#order-list > li").First).ToHaveAttributeAsync("data-status", "mailed");
+        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Order placed. Follow it below.");
+        // Screen readers announce the result, and the focus stays on the button.
+        await Expect(mine.Page.Locator("#said")).ToContainTextAsync("page-chair");
+        Assert.True(await buy.EvaluateAsync<bool>("button => button === document.activeElement"));
+        await Expect(Stock(mine.Page, "page-chair")).ToHaveTextAsync("6");
+        await Expect(Stock(other.Page, "page-chair")).ToHaveTextAsync("6");
+        Assert.Equal(6, await host.StockAsync("page-chair"));
+
+        // The page still shows the order after a reload.
+        await mine.Page.ReloadAsync();
+        await Expect(mine.Page.Locator("#order-list > li")).ToHaveCountAsync(1);
+        mine.AssertQuiet();
+        other.AssertQuiet();
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task A_flash_sale_sells_each_of_the_last_items_once_and_shows_who_got_one()
+    {
+        await host.PutAsync("page-sofa", 3);
+        await using var opened = await OpenAsync();
+        var page = opened.Page;
+        await Expect(Stock(page, "page-sofa")).ToHaveTextAsync("3");
+        await page.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("page-sofa");
+        await page.GetByLabel("Buyers", new() { Exact = true }).FillAsync("50");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Start the sale" }).ClickAsync();
+
+        await Expect(page.Locator("#sale-result")).ToHaveTextAsync(
+            new Regex("^3 of 50 buyers got page-sofa, 47 came too late\\. It took [0-9.]+ m?s\\.$"));
+        await Expect(page.Locator("#sale-buyers-list > [data-outcome=got]")).ToHaveCountAsync(3);
+        await Expect(page.Locator("#sale-buyers-list > [data-outcome=late]")).ToHaveCountAsync(47);
+        await Expect(Stock(page, "page-sofa")).ToHaveTextAsync("0");
+        await Expect(page.Locator("#order-list > [data-status=mailed]")).ToHaveCountAsync(3);
+        await Expect(Product(page, "page-sofa").GetByRole(AriaRole.Button)).ToHaveAttributeAsync("aria-disabled", "true");
+        // The browser itself logs each of the 47 conflicts. The page must not log anything else.
+        opened.AssertQuiet(allowed: "status of 409");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task The_inside_shows_who_holds_a_lease_who_waits_the_groups_and_the_servers()
+    {
+        await host.PutAsync("page-lamp", 5);
+        await using var opened = await OpenAsync();
+        var page = opened.Page;
+        var lease = page.Locator("#leases tbody tr", new() { HasText = "inventory_lock:{products:0}/page-lamp" });
+        await Expect(lease.Locator("td").First).ToContainTextAsync("free");
+
+        await page.GetByLabel("Product", new() { Exact = true }).SelectOptionAsync("page-lamp");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Count the stock" }).ClickAsync();
+        await Expect(lease.Locator("td").First).ToContainTextAsync("token ");
+        var buying = host.PlaceAsync("page-1", "page-lamp");
+        await Expect(lease.Locator("td").Last).ToContainTextAsync("1");
+        var orderId = await buying;
+        await Expect(page.Locator("#count-result")).ToHaveTextAsync("page-lamp: 5 counted.");
+        await Expect(lease.Locator("td").First).ToContainTextAsync("free");
+        await host.ConfirmedAsync(orderId);
+
+        foreach (var group in new[] { "payments", "sales", "mailers" })
+        {
+            var row = page.Locator("#groups tbody tr", new() { HasText = group }).First;
+            // After all events are handled, the group has no lag and no pending entries.
+            await Expect(row.Locator("td").Nth(0)).ToHaveTextAsync("0");
+            await Expect(row.Locator("td").Nth(1)).ToHaveTextAsync("0");
+        }
+        await Expect(page.Locator("#servers tbody tr").First).ToContainTextAsync("primary");
+        await Expect(page.Locator("#servers [data-role=replica]")).ToHaveCountAsync(2);
+        await Expect(page.Locator("#sentinels")).ToHaveTextAsync("3 Sentinels answer.");
+        await Expect(page.Locator("#failover")).ToHaveTextAsync(new Regex("^(None since|Failover at|Planned switchover at)"));
+        await Expect(page.Locator("#region")).ToBeHiddenAsync();
+        opened.AssertQuiet();
+
+        // The same data is available as JSON.
+        var system = await host.Orders.GetFromJsonAsync<JsonElement>("/system");
+        Assert.True(system.GetProperty("isRedisReached").GetBoolean());
+        Assert.InRange(system.GetProperty("leases").GetArrayLength(), 1, 20);
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task It_says_what_is_missing_takes_no_HTML_and_comes_back_after_a_lost_connection()
+    {
+        const string Hostile = "<img src=x onerror=alert(1)>";
+        await host.Inventory.PutProductAsync("page-hostile", stock: 1, price: 1, name: Hostile);
+        await using var opened = await OpenAsync(prepareAsync: async page =>
+        {
+            await page.RouteAsync("**/products?*", route => route.AbortAsync());
+            await page.RouteAsync("**/product-stream", route => route.AbortAsync());
+            await page.RouteAsync("**/system/stream", route => route.FulfillAsync(new()
+            {
+                ContentType = "text/event-stream",
+                Body = "event: system\ndata: " + JsonSerializer.Serialize(new
+                {
+                    isRedisReached = true,
+                    leases = Array.Empty<object>(),
+                    groups = Array.Empty<object>(),
+                    servers = new[] { new { address = Hostile, role = "primary", state = "up", lagBytes = (long?)null } },
+                    sentinels = (int?)null,
+                    failover = new { kind = "failover", from = "a:1", to = "b:2", at = DateTimeOffset.UtcNow, isOver = true,
+                        blackoutMilliseconds = 3211 },
+                    region = new { name = "eu", isActive = false, activeRegion = "us", epoch = 3 },
+                }) + "\n\n",
+            }));
+        });
+        var page = opened.Page;
+        await Expect(page.Locator("#products-state")).ToContainTextAsync("The products cannot be loaded: ");
+        await Expect(page.Locator("#connection")).ToHaveTextAsync("Connection lost, trying again");
+        await Expect(page.Locator("#notice")).ToBeVisibleAsync();
+        await Expect(page.Locator("#servers tbody th")).ToContainTextAsync(Hostile);
+        await Expect(page.Locator("#failover")).ToContainTextAsync("It held this instance up for 3.21 s.");
+        await Expect(page.Locator("#region-text")).ToHaveTextAsync("eu is a standby and refuses orders. Active: us (epoch 3).");
+
+        await page.UnrouteAllAsync();
+        await Expect(page.Locator("#connection")).ToHaveTextAsync("Live");
+        await Expect(page.Locator("#notice")).ToBeHiddenAsync();
+        await Expect(Product(page, "page-hostile").Locator("h3")).ToHaveTextAsync(Hostile);
+        await Expect(page.Locator("img")).ToHaveCountAsync(0);
+
+        // The first order is rejected with 429. The page must show this, wait as long as the Retry-After header says, and then place the
+        // order.
+        var refusals = 0;
+        await page.RouteAsync("**/orders", route => refusals++ > 0 ? route.ContinueAsync() : route.FulfillAsync(new()
+        {
+            Status = 429,
+            ContentType = "application/problem+json",
+            Headers = new Dictionary<string, string> { ["Retry-After"] = "2" },
+            Body = "{}",
+        }));
+        var product = Product(page, "page-hostile");
+        await product.GetByRole(AriaRole.Button).ClickAsync();
+        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Too many orders at the moment: trying again in 2 s.");
+        await Expect(product.Locator("[data-ref=answer]")).ToHaveTextAsync("Order placed. Follow it below.");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Order_shows_that_its_payment_is_awaited_cancelled_and_refunded()
+    {
+        await host.PutAsync("page-desk", 1);
+        string[] statuses = ["placed", "awaitingPayment"];
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/orders/*/stream", route => route.FulfillAsync(new()
+        {
+            ContentType = "text/event-stream",
+            // The browser reconnects after the end of each response, and then receives the new status.
+            Body = "retry: 100\n\n" + string.Concat(statuses.Select((status, i) => "event: order\ndata: "
+                + JsonSerializer.Serialize(new { status, at = DateTimeOffset.UnixEpoch.AddMinutes(15 * i) }) + "\n\n")),
+        })));
+        await Product(opened.Page, "page-desk").GetByRole(AriaRole.Button).ClickAsync();
+        var payment = opened.Page.Locator("#order-list [data-ref=paid]");
+
+        await Expect(payment).ToHaveTextAsync("Awaiting payment");
+        await Expect(payment).ToHaveAttributeAsync("data-state", "next");
+        statuses = ["placed", "cancelled"];
+        await Expect(payment).ToHaveTextAsync("Cancelledafter 15 min");
+        await Expect(payment).ToHaveAttributeAsync("data-state", "bad");
+        statuses = ["placed", "cancelled", "refunded"];
+        await Expect(payment).ToHaveTextAsync("Refundedafter 30 min");
+        opened.AssertQuiet();
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Where_the_inside_is_for_operators_it_shows_the_shop_alone()
+    {
+        await host.PutAsync("page-stool", 2);
+        var asked = 0;
+        await using var opened = await OpenAsync(prepareAsync: page => page.RouteAsync("**/system/stream", route =>
+        {
+            Interlocked.Increment(ref asked);
+            return route.FulfillAsync(new() { Status = 401, ContentType = "application/problem+json", Body = "{}" });
+        }));
+        var page = opened.Page;
+        await Expect(page.Locator("#inside")).ToBeHiddenAsync();
+        await Expect(page.Locator("#inside-link")).ToBeHiddenAsync();
+        await Expect(page.Locator("#connection")).ToHaveTextAsync("Live");
+        await Product(page, "page-stool").GetByRole(AriaRole.Button).ClickAsync();
+        await Expect(page.Locator("#order-list > [data-status=mailed]")).ToHaveCountAsync(1);
+        await Expect(page.Locator("#notice")).ToBeHiddenAsync();
+        // The page requests the stream, repeats the request to find out why it was rejected, and then stops.
+        Assert.Equal(2, asked);
+        opened.AssertQuiet(allowed: "status of 401");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task It_comes_with_a_policy_that_permits_nothing_from_elsewhere_and_no_code_in_the_page()
+    {
+        using var answer = await host.Orders.GetAsync(new Uri("/", UriKind.Relative));
+        answer.EnsureSuccessStatusCode();
+        Assert.Equal("text/html", answer.Content.Headers.ContentType?.MediaType);
+        var policy = answer.Headers.GetValues("Content-Security-Policy").Single();
+        Assert.StartsWith("default-src 'none'; script-src 'self'; style-src 'self'; ", policy, StringComparison.Ordinal);
+        Assert.DoesNotContain("unsafe", policy, StringComparison.Ordinal);
+        Assert.Equal("nosniff", answer.Headers.GetValues("X-Content-Type-Options").Single());
+    }
+
+    private static ILocator Stock(IPage page, string sku) => Product(page, sku).Locator("[data-ref=stock]");
+}

@@ -1,0 +1,75 @@
+using System.Collections.Concurrent;
+using System.Text.RegularExpressions;
+using Deque.AxeCore.Playwright;
+using Microsoft.Playwright;
+using Xunit;
+
+namespace AspireRedis.Pages.Tests.Support;
+
+/// <summary>The page in a browser tab. Disposing it fails the test if a script has failed or has broken the content policy.</summary>
+internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisposable
+{
+    private readonly ConcurrentQueue<string> _errors = [];
+
+    public IPage Page => page;
+
+    public static async Task<OpenPage> SignInAsync(
+        Chromium chromium, PageHost host, string user = "ann", ColorScheme colours = ColorScheme.Light, int width = 1280)
+    {
+        var context = await chromium.NewContextAsync(colours, width, 760);
+        var page = await context.NewPageAsync();
+        var opened = new OpenPage(context, page);
+        page.PageError += (_, error) => opened._errors.Enqueue(error);
+        page.Dialog += (_, dialog) => opened._errors.Enqueue($"A script has opened a dialog: {dialog.Message}");
+        page.Console += (_, message) =>
+        {
+            // The browser also logs failed requests, which the page shows itself. It aborts them if a network interface changes.
+            if (message.Type == "error" && !Regex.IsMatch(message.Text, "status of (401|503)|ERR_NETWORK_CHANGED"))
+            {
+                opened._errors.Enqueue(message.Text);
+            }
+        };
+        await page.GotoAsync($"{host.Url}operations");
+        await Assertions.Expect(page.GetByLabel("Key or token")).ToBeFocusedAsync();
+        await page.Keyboard.TypeAsync($"{user}\n");
+        await Assertions.Expect(page.Locator("#user")).ToContainTextAsync(user);
+        return opened;
+    }
+
+    public ILocator Button(string name) => page.GetByRole(AriaRole.Button, new() { Name = name });
+
+    public ILocator Link(string name) => page.GetByRole(AriaRole.Link, new() { Name = name }).First;
+
+    public Task ShowsAsync(string text) => Assertions.Expect(page.Locator("body")).ToContainTextAsync(text);
+
+    public async Task SearchAsync(string text)
+    {
+        await page.Keyboard.PressAsync("/");
+        await page.Keyboard.TypeAsync($"{text}\n");
+    }
+
+    /// <summary>Moves to an element with the tab key, and presses Enter.</summary>
+    public async Task PressAsync(ILocator target)
+    {
+        await target.WaitForAsync();
+        for (var tabs = 0; !await target.EvaluateAsync<bool>("element => element === document.activeElement"); tabs++)
+        {
+            Assert.True(tabs < 60, $"The tab key does not reach {target}.");
+            await page.Keyboard.PressAsync("Tab");
+        }
+        await page.Keyboard.PressAsync("Enter");
+    }
+
+    public async Task AssertAccessibleAsync()
+    {
+        var found = (await page.RunAxe()).Violations;
+        Assert.True(found.Length == 0,
+            string.Join('\n', found.Select(v => $"{page.Url}: {v.Id}: {v.Help}: {string.Join("; ", v.Nodes.Select(node => node.Html))}")));
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await context.DisposeAsync();
+        Assert.True(_errors.IsEmpty, string.Join('\n', _errors));
+    }
+}

@@ -1,0 +1,202 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Http.Json;
+using System.Security.Claims;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.AspNetCore.Authentication;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Xunit;
+
+namespace AspireRedis.Pages.Tests.Support;
+
+internal sealed record MailRequested(string OrderId, string Subject, string Password = "", Card? Card = null);
+
+internal sealed record Card(string Holder, string Number);
+
+internal sealed record OrderPlaced(string OrderId, decimal Total);
+
+/// <summary>A small service with the page. The token <c>ann</c> belongs to an operator, and <c>vic</c> to a viewer.</summary>
+internal sealed class PageHost : IAsyncDisposable
+{
+    public const string Mails = "mails";
+    public const string Orders = "events:order-placed";
+
+    private readonly WebApplication _app;
+    private readonly OwnServers? _servers;
+
+    private PageHost(WebApplication app, OwnServers? servers) => (_app, _servers) = (app, servers);
+
+    public Uri Url => new(_app.Urls.Single());
+
+    public Mailer Mailer => Get<Mailer>();
+
+    public IEventPublisher Publisher => Get<IEventPublisher>();
+
+    public IEnumerable<string> Audit => Get<LogLines>().Of("AspireRedis.Audit");
+
+    /// <summary>Starts the service, with a Redis server of its own unless there is a connection string.</summary>
+    public static async Task<PageHost> StartAsync(
+        string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null)
+    {
+        var servers = connectionString is null ? await OwnServers.StartAsync() : null;
+        var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
+        builder.Configuration["ConnectionStrings:redis"] = connectionString ?? servers!.ConnectionString;
+        builder.Configuration["urls"] = "http://127.0.0.1:0";
+        var audit = new LogLines();
+        builder.Logging.ClearProviders().AddProvider(audit).AddFilter((category, _) => category == "AspireRedis.Audit");
+        builder.Services.AddSingleton(audit).AddSingleton<Mailer>();
+        builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
+        builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
+            .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
+        builder.AddRedisCoordination()
+            .ConfigureEvent<MailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = (mails, new("orders", 4), mail => mail.OrderId))
+            .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
+            .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
+            .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
+        var host = new PageHost(builder.Build(), servers);
+        host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
+        try
+        {
+            (map ?? (app => app.MapOperatorPage(configure: Protect)))(host._app);
+            await host._app.StartAsync();
+            await Eventually.TrueAsync(async () => (await host.Get<IConsumerGroups>().ListAsync()).Count == 3, "the groups exist");
+            return host;
+        }
+        catch
+        {
+            await host.DisposeAsync();
+            throw;
+        }
+    }
+
+    public static void Protect(OperatorPageOptions page)
+    {
+        (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
+        page.TraceUrl = new Uri("https://traces.example/detail/");
+        page.HiddenFields.UnionWith(["password", "number"]);
+    }
+
+    public T Get<T>()
+        where T : notnull => _app.Services.GetRequiredService<T>();
+
+    public HttpClient ClientOf(string? user) => new(new SocketsHttpHandler { AllowAutoRedirect = false })
+    {
+        BaseAddress = new Uri(Url, "/operations/api/"),
+        DefaultRequestHeaders = { Authorization = user is null ? null : new("Bearer", user) },
+    };
+
+    public async Task<JsonElement> QueryAsync(string query)
+    {
+        using var http = ClientOf("vic");
+        return await http.GetFromJsonAsync<JsonElement>(query);
+    }
+
+    public async Task<JsonElement> ActAsync(string action, object body, HttpStatusCode expected = HttpStatusCode.OK)
+    {
+        using var http = ClientOf("ann");
+        using var response = await http.PostAsJsonAsync(action, body);
+        Assert.True(response.StatusCode == expected, await response.Content.ReadAsStringAsync());
+        return await response.Content.ReadFromJsonAsync<JsonElement>();
+    }
+
+    /// <summary>Returns the items of all pages.</summary>
+    public async Task<List<JsonElement>> ListAsync(string query)
+    {
+        List<JsonElement> items = [];
+        for (var cursor = ""; cursor is not null;)
+        {
+            var page = await QueryAsync(query + cursor);
+            items.AddRange(page.GetProperty("items").EnumerateArray());
+            cursor = page.Text("next") is { } next ? $"&cursor={Uri.EscapeDataString(next)}" : null;
+        }
+        return items;
+    }
+
+    public Task<List<JsonElement>> EventsAsync(string state, string search = "", string stream = Mails)
+        => ListAsync($"events?state={state}&group=mailers&stream={Uri.EscapeDataString(stream)}&search={Uri.EscapeDataString(search)}");
+
+    /// <summary>Publishes emails, and waits until they are dead letters. Later emails are sent.</summary>
+    public async Task KillAsync(params MailRequested[] mails)
+    {
+        var before = await CountAsync();
+        Mailer.Failure = mail => new PermanentFailureException($"The mail server has rejected '{mail.Subject}' {mail.Password}".TrimEnd());
+        await Task.WhenAll(mails.Select(mail => Publisher.PublishAsync(mail)));
+        await Eventually.TrueAsync(async () => await CountAsync() == before + mails.Length, "the emails are dead letters");
+        Mailer.Failure = null;
+
+        async Task<long> CountAsync() => (await Get<IConsumerGroups>().ListAsync()).Single(group => group.Group == "mailers").DeadLetters;
+    }
+
+    /// <summary>Publishes an email, and waits until it has failed. Its retry is an hour away.</summary>
+    public async Task FailOnceAsync(MailRequested mail)
+    {
+        Mailer.Failure = _ => new IOException("Connection refused (smtp.example.org:587)");
+        await Publisher.PublishAsync(mail);
+        await Eventually.TrueAsync(async () => (await EventsAsync("pending", mail.OrderId)).Single().Text("error") is not null, "it fails");
+        Mailer.Failure = null;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _app.StopAsync();
+        await _app.DisposeAsync();
+        await (_servers?.DisposeAsync() ?? default);
+    }
+
+    private sealed class MailHandler(Mailer mailer) : IEventHandler<MailRequested>
+    {
+        public Task HandleAsync(MailRequested message, EventContext context, CancellationToken cancellationToken)
+        {
+            mailer.Sent.Enqueue(mailer.Failure is { } failure ? throw failure(message) : (message, context.EventId));
+            return Task.CompletedTask;
+        }
+    }
+
+    private sealed class Idle : IEventHandler<OrderPlaced>
+    {
+        public Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+
+    private sealed class Report : IRecurringJob
+    {
+        public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => context.Argument is null
+            ? throw new InvalidOperationException("The disk is full.") : Task.Delay(Timeout.Infinite, cancellationToken);
+    }
+
+    private sealed class NameAsToken(IOptionsMonitor<AuthenticationSchemeOptions> options, ILoggerFactory loggers, UrlEncoder encoder)
+        : AuthenticationHandler<AuthenticationSchemeOptions>(options, loggers, encoder)
+    {
+        protected override Task<AuthenticateResult> HandleAuthenticateAsync() => Task.FromResult(
+            $"{Request.Headers.Authorization}".Split(' ') is ["Bearer", ("ann" or "vic" or "eve") and var name]
+                ? AuthenticateResult.Success(new(new(new ClaimsIdentity([new(ClaimTypes.Name, name)], Scheme.Name)), Scheme.Name))
+                : AuthenticateResult.NoResult());
+
+        protected override Task HandleChallengeAsync(AuthenticationProperties properties)
+        {
+            Response.Headers.WWWAuthenticate = "Bearer";
+            return base.HandleChallengeAsync(properties);
+        }
+    }
+}
+
+internal sealed class Mailer
+{
+    public Func<MailRequested, Exception>? Failure { get; set; }
+
+    public ConcurrentQueue<(MailRequested Mail, string EventId)> Sent { get; } = [];
+}
+
+internal static class PageJson
+{
+    public static string? Text(this JsonElement item, string name) => item.GetProperty(name).GetString();
+
+    public static string? Field(this JsonElement item, string name)
+        => item.GetProperty("fields").EnumerateArray().Single(field => field.Text("name") == name).Text("value");
+}

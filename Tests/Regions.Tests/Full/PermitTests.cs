@@ -1,0 +1,322 @@
+using System.Diagnostics;
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Time.Testing;
+using StackExchange.Redis;
+
+namespace AspireRedis.Regions.Tests.Full;
+
+/// <summary>Tests how a single server handles the write permit. There is no agent that renews the permit.</summary>
+public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixture>, IAsyncLifetime
+{
+    private static readonly RedisScript s_add = RedisScript.Load<RegionClient>("add");
+    private static readonly RedisScript s_slow = RedisScript.Load<RegionClient>("slow");
+    private static readonly PermitWriter s_permits = new(TimeProvider.System);
+
+    private RegionMonitor? _monitor;
+    private RedisDeployment? _redis;
+    private NodeLink? _link;
+
+    private RedisProcess Server => fixture.Redis[fixture.Redis.Topology.Primary];
+
+    private RegionMonitor Monitor => _monitor!;
+
+    private RedisDeployment Redis => _redis!;
+
+    public async Task InitializeAsync()
+    {
+        await Server.ExecuteAsync(default, "FLUSHALL");
+        _monitor = new RegionMonitor(OptionsOf("a"));
+        var options = ConfigurationOptions.Parse(fixture.ConnectionString);
+        // On a busy machine, the slow script of one test takes longer than the default timeout of 5 s.
+        options.AsyncTimeout = 60_000;
+        _redis = await RedisDeployment.ConnectAsync(options, guard: _monitor);
+        _link = new NodeLink(options.EndPoints[0], options.EndPoints[0], options, Eventually.DefaultBound);
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _link!.DisposeAsync();
+        await Redis.DisposeAsync();
+        await Monitor.DisposeAsync();
+    }
+
+    [Fact]
+    public async Task Without_a_write_permit_nothing_is_written()
+    {
+        var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
+        Assert.Equal("a", refused.Region);
+        Assert.Null(refused.ActiveRegion);
+        Assert.Equal(0, await LengthAsync());
+        Assert.Equal(RedisFailureKind.Final, RedisFailure.Of(refused));
+    }
+
+    [Fact]
+    public async Task Every_way_to_write_is_checked()
+    {
+        await GrantAsync("a", 1, TimeSpan.FromMilliseconds(1));
+        await Eventually.TrueAsync(async () => await PermitAsync() is null, "the write permit has expired");
+        await using var writer = new DurableWriter(Redis, Options.Create(new DurableWriterOptions()));
+        await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
+        await Assert.ThrowsAsync<RegionNotActiveException>(
+            () => writer.EvaluateAsync(s_add, ["list"], ["x"], Durability.Replica, CancellationToken.None));
+        await using var services = new ServiceCollection().AddSingleton(Redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
+        await Assert.ThrowsAsync<RegionNotActiveException>(() => services.GetRequiredService<IEventPublisher>().PublishAsync(new Note("one")));
+        await Assert.ThrowsAsync<RegionNotActiveException>(
+            () => services.GetRequiredService<IRedisStore>().WriteAsync(tx => tx.Set("a", new Note("one"))));
+        var leases = new RedisLeaseProvider(Redis, TimeProvider.System, NullLogger<RedisLeaseProvider>.Instance);
+        await Assert.ThrowsAsync<RegionNotActiveException>(
+            () => leases.TryAcquireAsync("lease"));
+        Assert.Equal([RegionPermit.LastKey], await KeysAsync());
+    }
+
+    /// <summary>A failback looks for the last replicated mark. If marks repeated, writes after that mark would be lost.</summary>
+    [Fact]
+    public async Task Permits_with_the_same_expiry_time_leave_different_marks()
+    {
+        var clock = new FakeTimeProvider();
+        var time = await _link!.ExecuteAsync(default, "TIME");
+        var marks = new List<string>();
+        for (var i = 0; i < 2; i++)
+        {
+            await new PermitWriter(clock).GrantAsync(
+                _link, new RegionPermit("a", 7), clock.GetTimestamp() + (60 * clock.TimestampFrequency), time, default);
+            marks.Add((await Redis.Database.StringGetAsync(RegionPermit.LastKey))!);
+        }
+
+        Assert.Distinct(marks);
+        Assert.Single(marks.Select(mark => mark.Split(' ')[2]).Distinct());
+    }
+
+    [Fact]
+    public async Task No_write_begins_after_the_permit_has_expired()
+    {
+        var validUntil = Stopwatch.GetTimestamp() + (6 * Stopwatch.Frequency / 10);
+        await s_permits.GrantAsync(_link!, new RegionPermit("a", 7), validUntil, CancellationToken.None);
+        var lastAccepted = 0L;
+        RegionNotActiveException? refused = null;
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                // Measures the time before the write. Otherwise, a delay in the test could make an accepted write appear to be late.
+                var began = Stopwatch.GetTimestamp();
+                refused = await Record.ExceptionAsync(() => AddAsync(Redis)) as RegionNotActiveException;
+                lastAccepted = refused is null ? began : lastAccepted;
+                return refused is not null;
+            },
+            "the region rejects writes");
+        Assert.Equal(("a", 7L), (refused!.ActiveRegion, refused.Epoch));
+        // The server's clock may run slightly faster or slower than this process's clock, so this allows 5 ms.
+        Assert.True(lastAccepted <= validUntil + (5 * Stopwatch.Frequency / 1000), "A write began after the permit had expired.");
+    }
+
+    [Fact]
+    public async Task Permit_of_one_region_does_not_apply_to_the_other()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await AddAsync(Redis);
+        // Simulates a standby that is promoted while the other region's write permit, which was replicated to the standby, is still valid.
+        await using var monitor = new RegionMonitor(OptionsOf("b"));
+        await using var other = await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(fixture.ConnectionString), guard: monitor);
+        var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(other));
+        Assert.Equal(("b", "a", 7L), (refused.Region, refused.ActiveRegion, refused.Epoch));
+        // A client that does not know about the change sends a write. The server must reject the write.
+        var script = s_add.Guarded(monitor.Guard);
+        var error = await Assert.ThrowsAsync<RedisServerException>(() => script.SendTextAsync(Redis.Database, ["list"], ["x"]));
+        Assert.Equal("REGION a 7", error.Message);
+        Assert.Equal(1, await LengthAsync());
+    }
+
+    [Fact]
+    public async Task A_smaller_epoch_grants_nothing_once_there_was_a_larger_one()
+    {
+        Assert.Null(await GrantAsync("b", 8, TimeSpan.FromMilliseconds(1)));
+        Assert.Equal(new RegionPermit("b", 8), await GrantAsync("a", 7, TimeSpan.FromSeconds(60)));
+        var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
+        Assert.Equal(("b", 8L), (refused.ActiveRegion, refused.Epoch));
+        Assert.Null(await GrantAsync("a", 9, TimeSpan.FromSeconds(60)));
+        await Eventually.HoldsAsync(() => AddAsync(Redis), "the region accepts writes again");
+    }
+
+    [Fact]
+    public async Task Permit_that_is_being_handed_over_is_not_renewed()
+    {
+        await Redis.Database.StringSetAsync(RegionPermit.HandOverKey, "a 7");
+
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+
+        Assert.Null(await PermitAsync());
+    }
+
+    [Theory]
+    [InlineData("acquire", "x", true)]
+    [InlineData("acquire", "1", false)]
+    [InlineData("release", "x", false)]
+    public async Task Planned_switch_refuses_new_leases_but_neither_limits_nor_releases(string operation, string wanted, bool isRefused)
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await Redis.Database.StringSetAsync(RegionPermit.LastReleasesKey, "a 7");
+        var script = RedisScript.Load<LeaseScript>("permits").Guarded(Monitor.Guard);
+
+        var error = await Record.ExceptionAsync(() => script.SendTextAsync(
+            Redis.Database, ["holders", "permits", "queue", "fence"], [operation, "owner", 1000, 1000, wanted, 1, "name"]));
+
+        Assert.Equal(isRefused ? "HANDOVER" : null, error?.Message.Split(' ')[0]);
+    }
+
+    [Fact]
+    public async Task Acquisition_waits_for_the_end_of_a_planned_switch()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await Redis.Database.StringSetAsync(RegionPermit.LastReleasesKey, "a 7");
+        await Server.ExecuteAsync(default, "CONFIG", "RESETSTAT");
+        await using var leases = new RedisLeaseProvider(Redis);
+        var acquiring = leases.AcquireAsync("patient");
+        await Eventually.TrueAsync(async () => ((string)(await Redis.Database.ExecuteAsync("INFO", "errorstats"))!)
+            .Contains("errorstat_HANDOVER", StringComparison.Ordinal), "the first attempt is rejected");
+
+        await Redis.Database.KeyDeleteAsync(RegionPermit.LastReleasesKey);
+
+        await using var lease = await acquiring;
+        Assert.True(lease.IsHeld);
+    }
+
+    [Fact]
+    public async Task Wait_for_a_lease_fails_when_the_region_stops_being_active()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        await using var leases = new RedisLeaseProvider(Redis);
+        await using var held = await leases.AcquireAsync("{left}:1");
+        var waiting = leases.AcquireAsync("{left}:1", new() { Ttl = TimeSpan.FromSeconds(1), WaitTimeout = TimeSpan.FromMinutes(5) });
+        await Eventually.TrueAsync(() => Redis.Database.KeyExistsAsync("{left}:1:queue"), "the call waits");
+
+        await GrantAsync("b", 8, TimeSpan.FromSeconds(60));
+
+        await Assert.ThrowsAsync<RegionNotActiveException>(() => waiting.WaitAsync(Eventually.DefaultBound));
+    }
+
+    [Fact]
+    public async Task Holder_and_waiter_from_the_other_region_lose_a_lease_with_only_fenced_writes()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
+        // 0x62 is the ASCII code of b, the region's name.
+        await Redis.Database.StringSetAsync("fenced:{default}", "holder!62:1700000000000001", TimeSpan.FromMinutes(1));
+        await Redis.Database.SortedSetAddAsync("fenced:{default}:queue", "waiter!62", 1700000000000002);
+        await using var leases = new RedisLeaseProvider(Redis);
+
+        await using var lease = await leases.TryAcquireAsync("fenced", new LeaseOptions { WaitTimeout = TimeSpan.Zero });
+
+        Assert.NotNull(lease);
+    }
+
+    [Theory]
+    [InlineData("a", 8, "b")]
+    [InlineData("c", 8, "a")]
+    [InlineData("a", 7, "a")]
+    public async Task Witness_hands_over_only_from_the_current_owner_and_with_a_higher_token(string from, int token, string owner)
+    {
+        await Redis.Database.StringSetAsync([new("lease", "a"), new("fence", "7 6")]);
+
+        await RedisScript.Load<RegionWitnesses>("hand-over")
+            .SendTextAsync(Redis.Database, ["lease", "fence", "last"], [from, "b", 60_000, token, $"b {token}"]);
+
+        Assert.Equal(owner, await Redis.Database.StringGetAsync("lease"));
+    }
+
+    [Fact]
+    public async Task Promoted_standby_accepts_writes_before_its_next_periodic_check()
+    {
+        // The clock is stopped, so the monitor never checks on its own.
+        await using var monitor = new RegionMonitor(OptionsOf("a"), new FakeTimeProvider());
+        await using var redis = await RedisDeployment.ConnectAsync(ConfigurationOptions.Parse(fixture.ConnectionString), guard: monitor);
+        Assert.Null(await GrantAsync("b", 7, TimeSpan.FromMilliseconds(1)));
+        await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(redis));
+
+        Assert.Null(await GrantAsync("a", 8, TimeSpan.FromSeconds(60)));
+
+        await Eventually.HoldsAsync(() => AddAsync(redis), "the region accepts writes");
+    }
+
+    [Fact]
+    public async Task Write_and_renewal_queued_at_a_frozen_server_have_no_effect_after_expiry()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromMilliseconds(700));
+        Server.Freeze();
+        // Both commands wait in the suspended server's socket until the write permit has expired.
+        var write = s_add.Guarded(Monitor.Guard).SendTextAsync(Redis.Database, ["list"], ["late"]);
+        var renewal = GrantAsync("a", 7, TimeSpan.FromMilliseconds(600));
+        await Task.Delay(TimeSpan.FromSeconds(1));
+        Server.Thaw();
+        await Assert.ThrowsAsync<RedisServerException>(() => write);
+        await renewal;
+        await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
+        Assert.Equal(0, await LengthAsync());
+        Assert.Null(await PermitAsync());
+    }
+
+    [Fact]
+    public async Task Write_that_outlasts_the_permit_has_an_unknown_outcome()
+    {
+        await GrantAsync("a", 7, TimeSpan.FromSeconds(3));
+
+        var unknown = await Assert.ThrowsAsync<RedisOutcomeUnknownException>(
+            () => Redis.EvaluateAsync(s_slow, ["slow", RegionPermit.Key], []));
+
+        Assert.IsType<RegionNotActiveException>(unknown.InnerException);
+        Assert.True(await Redis.Database.KeyExistsAsync("slow"));
+    }
+
+    [Fact]
+    public async Task Durability_Region_is_not_supported_without_regions()
+    {
+        await using var plain = await RedisDeployment.ConnectAsync(fixture.ConnectionString);
+        await using var writer = new DurableWriter(plain, Options.Create(new DurableWriterOptions()));
+        var refused = await Assert.ThrowsAsync<DurabilityNotSupportedException>(
+            () => writer.EvaluateAsync(s_add, ["list"], ["x"], Durability.Region, CancellationToken.None));
+        Assert.Equal(Durability.Region, refused.Durability);
+    }
+
+    [Fact]
+    public async Task Without_regions_a_script_is_sent_as_it_is()
+    {
+        await using var plain = await RedisDeployment.ConnectAsync(fixture.ConnectionString);
+        Assert.Equal(1, (int)await plain.EvaluateAsync(s_add, ["list"], ["x"]));
+        Assert.Same(s_add, plain.Primaries[0].Guarded(s_add));
+        Assert.NotEqual(s_add.Hash, Redis.Primaries[0].Guarded(s_add).Hash);
+    }
+
+    private RegionOptions OptionsOf(string region) => new()
+    {
+        Name = region,
+        Interval = TimeSpan.FromMilliseconds(50),
+        Regions =
+        {
+            new RegionDefinition
+            {
+                Name = region,
+                // The fixture has no Sentinels. The monitor queries only the server, so any service name works.
+                ConnectionString = $"{fixture.ConnectionString},serviceName=none",
+                Servers = $"{Server.Node.Address}",
+            },
+        },
+    };
+
+    private Task<RegionPermit?> GrantAsync(string region, long epoch, TimeSpan validity)
+        => s_permits.GrantAsync(_link!, new RegionPermit(region, epoch),
+            TimeProvider.System.GetTimestamp() + (long)(validity.TotalSeconds * Stopwatch.Frequency), CancellationToken.None);
+
+    private static Task<RedisResult> AddAsync(RedisDeployment redis) => redis.EvaluateAsync(s_add, ["list"], ["x"]);
+
+    private Task<long> LengthAsync() => Redis.Database.ListLengthAsync("list");
+
+    private async Task<string?> PermitAsync() => await Redis.Database.StringGetAsync(RegionPermit.Key);
+
+    private async Task<string[]> KeysAsync() => (string[])(await Redis.Database.ExecuteAsync("KEYS", "*"))!;
+
+    internal sealed record Note(string Text);
+}

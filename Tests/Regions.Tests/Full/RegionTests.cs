@@ -1,0 +1,122 @@
+using System.Text.Json;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using AspireRedis.Tool;
+using AspireRedis.Topology;
+
+namespace AspireRedis.Regions.Tests.Full;
+
+/// <summary>
+/// Tests each guarantee in <c>docs/regions.md</c> once. The test classes in the category Long look for problems that depend on rare timing.
+/// </summary>
+public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegions>
+{
+    [Fact]
+    public async Task Planned_switch_moves_writes_to_the_standby_and_loses_none()
+    {
+        var (active, standby) = await shared.ReadyAsync();
+        using var ending = new CancellationTokenSource();
+        var writing = Task.WhenAll(active.WriteUntilAsync(ending.Token), standby.WriteUntilAsync(ending.Token));
+
+        var (exit, result) = await RunAsync("switch");
+
+        Assert.Equal((ExitCode.Success, standby.Region), (exit, result.GetProperty("region").GetString()));
+        await SharedRegions.AcceptsAsync(standby);
+        await ending.CancelAsync();
+        await writing;
+        var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => active.WriteAsync());
+        Assert.Equal((standby.Region, result.GetProperty("epoch").GetInt64()), (refused.ActiveRegion, refused.Epoch));
+        Assert.Empty(shared.Acknowledged.Except(await standby.ReadAsync()));
+    }
+
+    [Fact]
+    public async Task Write_at_level_Region_is_acknowledged_only_when_the_standby_has_it()
+    {
+        var (active, standby) = await shared.ReadyAsync();
+        for (var i = 0; i < 5; i++)
+        {
+            await Eventually.HoldsAsync(() => active.WriteAsync(Durability.Region), "a write is acknowledged");
+            Assert.Contains(active.Acknowledged.Last(), await shared.Regions.NumbersAsync(standby.Region));
+        }
+
+        shared.Regions.CutWayTo(active.Region, true);
+        await Assert.ThrowsAsync<NotDurableException>(() => active.WriteAsync(Durability.Region));
+        shared.Regions.CutWayTo(active.Region, false);
+        await Eventually.HoldsAsync(() => active.WriteAsync(Durability.Region), "a write is acknowledged again");
+    }
+
+    [Fact]
+    public async Task Lost_region_is_replaced_by_its_standby_and_failback_saves_the_writes_that_only_it_had()
+    {
+        var (active, standby) = await shared.ReadyAsync();
+        await active.WriteAsync(20);
+        var replicated = active.Acknowledged;
+        await Eventually.TrueAsync(async () => !replicated.Except(await shared.Regions.NumbersAsync(standby.Region)).Any(),
+            "the standby has all writes");
+        shared.Regions.CutWayTo(active.Region, true);
+        // After the restart, the region's Sentinels may promote a replica. It must have the writes too.
+        await active.WriteAsync(10, Durability.Replica);
+        var divergent = active.Acknowledged.Except(replicated).ToList();
+
+        // While the disk is busy, Redis keeps writes in memory, where a killed server would lose them.
+        var topology = shared.Regions[active.Region].Topology;
+        foreach (var node in (RedisNode[])[topology.Primary, .. topology.Replicas])
+        {
+            await Eventually.HoldsAsync(
+                async () => Assert.Contains("aof_buffer_length:0\r", (string)(await shared.Regions.ExecuteAsync(
+                    active.Region, node, "INFO", "persistence"))!, StringComparison.Ordinal), "all writes are in the append-only file");
+        }
+        shared.Regions.Kill(active.Region);
+        await SharedRegions.AcceptsAsync(standby);
+        Assert.Empty(replicated.Except(await standby.ReadAsync()));
+
+        shared.Regions.CutWayTo(active.Region, false);
+        await shared.Regions.ReviveAsync(active.Region);
+        await shared.NeedsOperatorAsync(active);
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => active.WriteAsync());
+                Assert.Equal(standby.Region, refused.ActiveRegion);
+            },
+            "the lost region reports which region is active");
+        using var folder = new TemporaryDirectory();
+        var file = Path.Combine(folder.Path, "lost.ndjson");
+        var (exit, failback) = await RunAsync("failback", "--file", file);
+        Assert.Equal(ExitCode.Success, exit);
+        var saved = (await File.ReadAllLinesAsync(file)).Select(l => JsonDocument.Parse(l).RootElement.GetProperty("command")
+            .Deserialize<string[]>()!).Where(c => c[0] == "RPUSH").Select(c => c[2]);
+        // On a busy machine, some of the last writes may reach the standby before its connection is cut.
+        var lost = divergent.Except(saved).Except(await standby.ReadAsync()).ToList();
+        Assert.True(lost.Count == 0, $"{string.Join(' ', lost)} are lost: {failback}\n{await File.ReadAllTextAsync(file)}");
+        await shared.Regions.UntilAttachedAsync(standby.Region, active.Region);
+        // A second failback must fail, because the region is already a standby.
+        Assert.Equal(ExitCode.Failed, (await RunAsync("failback", active.Region, "--file", $"{file}.2")).Exit);
+    }
+
+    [Theory]
+    [InlineData("held", false)]
+    [InlineData("handed over", true)]
+    public async Task Switch_of_a_killed_operator_is_undone_before_the_handover_and_completed_after_it(string step, bool isCompleted)
+    {
+        var (active, standby) = await shared.ReadyAsync();
+
+        await active.WriteAsync(20);
+
+        await KilledOperator.RunAsync(shared.Regions, step, "switch", standby.Region);
+
+        var written = shared.Acknowledged;
+        var next = await shared.ReadyAsync();
+        Assert.Equal((isCompleted ? standby : active).Region, next.Active.Region);
+        Assert.Empty(written.Except(await next.Active.ReadAsync()));
+    }
+
+    /// <summary>Runs <c>eng/region</c> in this process.</summary>
+    private async Task<(int Exit, JsonElement Result)> RunAsync(params string[] arguments)
+    {
+        var configuration = shared.Regions.ConfigurationFor(TwoRegions.A, SharedRegions.Configure);
+        using var output = new StringWriter();
+        var exit = await CommandLine.RunAsync(["region", .. arguments, "--json", "--config", configuration], output: output);
+        return (exit, JsonDocument.Parse(output.ToString()).RootElement);
+    }
+}

@@ -1,0 +1,49 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Regions.Tests.Long;
+
+/// <summary>Tests a lost region that returns with writes that were never replicated.</summary>
+public sealed class FailbackTests : IAsyncLifetime
+{
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
+
+    private TwoRegions? _regions;
+
+    private TwoRegions Regions => _regions!;
+
+    public async Task InitializeAsync() => _regions = await TwoRegions.StartAsync();
+
+    public async Task DisposeAsync() => await Regions.DisposeAsync();
+
+    [Fact]
+    public async Task A_primary_that_died_in_a_switch_and_comes_back_behind_it_is_failed_back_alone()
+    {
+        var agent = await Regions.StartAgentAsync(TwoRegions.A);
+        await Regions.StartAgentAsync(TwoRegions.B);
+        await Regions.UntilAttachedAsync();
+        var a = await Regions.ConnectAsync(TwoRegions.A);
+        var b = await Regions.ConnectAsync(TwoRegions.B);
+        await Eventually.HoldsAsync(() => a.WriteAsync(), "region A accepts writes", s_bound);
+        var former = Regions[TwoRegions.A][Regions[TwoRegions.A].Topology.Primary];
+        var operation = Regions.CreateOperator(TwoRegions.B);
+        operation.StepDone = step =>
+        {
+            if (step == "handed over")
+            {
+                former.Kill();
+            }
+        };
+        await operation.SwitchAsync(TwoRegions.B);
+        await Eventually.HoldsAsync(() => b.WriteAsync(), "region B accepts writes", s_bound);
+        await Eventually.TrueAsync(
+            async () => (await operation.StatusAsync()).Regions.First(r => r.Name == "a").IsInSync, "region A's other server replicates from region B", s_bound);
+
+        await former.StartAsync();
+        await Eventually.TrueAsync(() => agent.Attention is not null, "the agent reports that an operator is needed", s_bound);
+        using var folder = new TemporaryDirectory();
+        await operation.FailbackAsync(TwoRegions.A, Path.Combine(folder.Path, "lost.ndjson"));
+        await Regions.UntilAttachedAsync(active: TwoRegions.B, standby: TwoRegions.A);
+        await Eventually.TrueAsync(() => agent.Attention is null, "the agent reports no problem", s_bound);
+        Assert.Empty(a.Acknowledged.Concat(b.Acknowledged).Except(await Regions.NumbersAsync(TwoRegions.A)));
+    }
+}

@@ -1,0 +1,44 @@
+using System.Text.RegularExpressions;
+using Xunit;
+
+namespace AspireRedis.Repository.Tests.Full;
+
+/// <summary>Checks that all tests listed in <c>docs/guarantees.md</c> exist and are not long tests, so that CI runs them.</summary>
+public sealed partial class GuaranteeTests
+{
+    [Fact]
+    public void Each_guarantee_names_existing_tests_that_CI_runs()
+    {
+        var types = SourceTree.Files(".cs").Where(path => path.StartsWith("Tests/", StringComparison.Ordinal))
+            .Where(path => !path.Contains("/Long/", StringComparison.Ordinal))
+            .SelectMany(path => TypePattern().Matches(File.ReadAllText(Path.Combine(SourceTree.Root, path)))).ToLookup(Name);
+        var rows = SourceTree.Lines("docs/guarantees.md").Where(line => line.StartsWith("| ", StringComparison.Ordinal)
+            && !line.StartsWith("| guarantee", StringComparison.Ordinal)).ToList();
+        Assert.NotEmpty(rows);
+
+        var wrong = rows.Where(row => !TestName().IsMatch(row)).Concat(rows.SelectMany(row => TestName().Matches(row))
+            .Where(test => !Exists(types, test.Groups["type"].Value, Name(test))).Select(test => test.Value)).ToList();
+
+        Assert.True(wrong.Count == 0, $"These tests do not exist, or are long tests:\n{string.Join('\n', wrong)}");
+    }
+
+    /// <summary>Searches for the test in the type and its base types.</summary>
+    private static bool Exists(ILookup<string, Match> types, string type, string test)
+        => types[type].Any(declaration => TestPattern().Matches(declaration.Groups["body"].Value).Any(method => Name(method) == test)
+            || BaseType().Matches(declaration.Groups["head"].Value).Any(@base => Exists(types, Name(@base), test)));
+
+    private static string Name(Match match) => match.Groups["name"].Value;
+
+    [GeneratedRegex(@"`(?<type>\w+)\.(?<name>\w+_\w+)`")]
+    private static partial Regex TestName();
+
+    [GeneratedRegex(@"^public [a-z ]*class (?<name>\w+)(?<head>[\s\S]*?)(;$|^\{(?<body>[\s\S]*?)^\})",
+        RegexOptions.Multiline)]
+    private static partial Regex TypePattern();
+
+    [GeneratedRegex(@"[:,]\s*(?<name>\w+Cases)\b")]
+    private static partial Regex BaseType();
+
+    [GeneratedRegex(@"^    \[.*\n(    .*\n)*?    public [\w ]+ (?<name>\w+)\(", RegexOptions.Multiline)]
+    private static partial Regex TestPattern();
+}

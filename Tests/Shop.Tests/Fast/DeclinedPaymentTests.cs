@@ -1,0 +1,65 @@
+namespace AspireRedis.Shop.Tests.Fast;
+
+[Collection(nameof(MemoryShop))]
+public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
+{
+    private readonly ShopSystem _shop = fixture.Shop;
+
+    [Fact]
+    public async Task A_declined_order_is_rejected_its_items_are_back_and_the_customer_is_told()
+    {
+        // Two items exceed the limit of Orders:DeclineAbove, which is 10,000 by default.
+        var sku = await _shop.NewProductAsync(stock: 5, price: 5000.01m);
+
+        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, 2, email: "poor@example.org"));
+
+        await _shop.WaitForStatusAsync(answer.OrderId, "rejected");
+        var mail = await _shop.WaitForMailAsync(answer.OrderId);
+        Assert.Equal("poor@example.org", mail.To);
+        Assert.Contains("could not be paid", mail.Subject, StringComparison.Ordinal);
+        await _shop.AssertItemsAsync(sku, available: 5);
+    }
+
+    [Fact]
+    public async Task An_address_gets_one_mail_about_declined_payments_in_an_interval()
+    {
+        var sku = await _shop.NewProductAsync(stock: 100, price: 10_001);
+        var answers = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => _shop.PlaceOrderAsync(
+            OrderRequest.For(sku, userId: $"stranger {i}", email: i % 2 == 0 ? "victim@example.org" : $"Vic.Tim+{i}@example.org"))));
+
+        foreach (var answer in answers)
+        {
+            await _shop.WaitForStatusAsync(answer.OrderId, "rejected");
+        }
+        await _shop.WaitUntilSettledAsync();
+
+        Assert.Single(answers.SelectMany(answer => _shop.MailsAbout(answer.OrderId)));
+        // A customer whose payment succeeds always receives the confirmation.
+        var paid = await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1), email: "victim@example.org"));
+        await _shop.WaitForMailAsync(paid.OrderId);
+    }
+
+    [Fact]
+    public async Task Items_of_many_declined_and_many_paid_orders_end_where_they_belong()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1000, price: 100);
+
+        var answers = await Task.WhenAll(Enumerable.Range(0, 24).Select(i =>
+            _shop.PlaceOrderAsync(OrderRequest.For(sku, quantity: i % 4 == 0 ? 101 : 1))));
+
+        foreach (var answer in answers)
+        {
+            await _shop.WaitForStatusAsync(answer.OrderId, answer.Total > 10_000 ? "rejected" : "confirmed");
+        }
+        var paid = answers.Where(a => a.Total <= 10_000).Sum(a => (int)(a.Total / 100));
+        await _shop.AssertItemsAsync(sku, available: 1000 - paid, sold: paid);
+    }
+
+    [Fact]
+    public async Task The_limit_itself_is_paid()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1, price: 10_000);
+        var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
+        await _shop.AssertConfirmedAndMailedOnceAsync(answer.OrderId);
+    }
+}

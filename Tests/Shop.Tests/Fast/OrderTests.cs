@@ -1,0 +1,98 @@
+using AspireRedis.Contracts;
+using AspireRedis.Orders;
+using static AspireRedis.Orders.OrderStatus;
+
+namespace AspireRedis.Shop.Tests.Fast;
+
+/// <summary>Tests the state machine of an order, without a server.</summary>
+public sealed class OrderTests
+{
+    private static readonly DateTimeOffset s_now = DateTimeOffset.UnixEpoch;
+
+    private static readonly Dictionary<string, object> s_events = new()
+    {
+        ["pending"] = new PaymentResult("1"), ["paid"] = new PaymentResult("1", true), ["declined"] = new PaymentResult("1", false),
+        ["timeout"] = new PaymentOverdue("1"), ["refunded"] = new PaymentRefunded(), ["reservation"] = new ReservationOverdue("1", "mug"),
+    };
+
+    // Any other pair of a status and an event must change nothing.
+    private static readonly Dictionary<(OrderStatus, string), (OrderStatus, string)> s_transitions = new()
+    {
+        [(Placed, "pending")] = (AwaitingPayment, ""),
+        [(Placed, "paid")] = (Confirmed, "OrderPaid EmailRequested"),
+        [(Placed, "declined")] = (Rejected, "OrderEnded EmailRequested"),
+        [(AwaitingPayment, "paid")] = (Confirmed, "OrderPaid EmailRequested"),
+        [(AwaitingPayment, "declined")] = (Rejected, "OrderEnded EmailRequested"),
+        [(AwaitingPayment, "timeout")] = (Cancelled, "OrderEnded EmailRequested"),
+        [(Rejected, "paid")] = (Rejected, "RefundRequested"),
+        [(Cancelled, "paid")] = (Cancelled, "RefundRequested"),
+        [(Rejected, "refunded")] = (Refunded, "EmailRequested"),
+        [(Cancelled, "refunded")] = (Refunded, "EmailRequested"),
+        [(Rejected, "reservation")] = (Rejected, "OrderEnded"),
+        [(Cancelled, "reservation")] = (Cancelled, "OrderEnded"),
+        [(Refunded, "reservation")] = (Refunded, "OrderEnded"),
+    };
+
+    [Fact]
+    public void Each_event_in_each_status_has_the_documented_effect()
+        => Assert.All(Enum.GetValues<OrderStatus>().SelectMany(_ => s_events.Keys, (status, name) => (status, name)), pair =>
+        {
+            var (next, events) = OrderIn(pair.status).On(s_events[pair.name], s_now);
+            Assert.Equal(s_transitions.GetValueOrDefault(pair, (pair.status, "")),
+                (next.Status, string.Join(' ', events.Select(published => published.GetType().Name))));
+        });
+
+    [Fact]
+    public void No_sequence_of_events_both_sells_and_returns_the_items_or_keeps_money_without_them()
+    {
+        Explore(OrderIn(Placed), [], []);
+
+        static void Explore(Order order, string[] history, object[] published)
+        {
+            var sales = published.Count(e => e is OrderPaid);
+            var isSound = sales == 0 ? !history.Contains("paid") || order.Status == Refunded || published.Any(e => e is RefundRequested)
+                : sales == 1 && !published.Any(e => e is OrderEnded or RefundRequested);
+            Assert.True(isSound && order.IsOpen != published.Any(e => e is OrderPaid or OrderEnded), string.Join(", ", history));
+            foreach (var (name, happened) in history.Length < 5 ? s_events : [])
+            {
+                var (next, events) = order.On(happened, s_now);
+                Explore(next, [.. history, name], [.. published, .. events]);
+            }
+        }
+    }
+
+    [Fact]
+    public void Payment_adds_a_step_sells_all_lines_and_lists_them_in_the_email()
+    {
+        var order = OrderIn(Placed);
+
+        var (next, events) = order.On(s_events["paid"], s_now.AddSeconds(1));
+
+        Assert.Equal([new(Placed, s_now), new(Confirmed, s_now.AddSeconds(1))], next.Steps);
+        Assert.Equal(new OrderPaid("1", order.Lines), events[0]);
+        Assert.Equal(new EmailRequested("1", "Your order 1 is confirmed",
+            "Thank you for your order.\n\n  2 x mug at 9.90\n  1 x sofa at 1000.00\n\nTotal: 1019.80\n"), events[1]);
+    }
+
+    [Theory]
+    [InlineData("declined")]
+    [InlineData("timeout")]
+    public void Unpaid_order_returns_all_its_products_and_marks_its_email_as_limited(string name)
+    {
+        var (_, events) = OrderIn(AwaitingPayment).On(s_events[name], s_now);
+
+        Assert.Equal(["mug", "sofa"], Assert.IsType<OrderEnded>(events[0]).Skus);
+        Assert.True(Assert.IsType<EmailRequested>(events[1]).IsAboutUnpaidOrder);
+    }
+
+    [Fact]
+    public void Missing_order_returns_its_reserved_items_and_refunds_its_payment()
+    {
+        var order = Order.Missing("1", s_now);
+
+        Assert.Equal(["mug"], Assert.IsType<OrderEnded>(Assert.Single(order.On(s_events["reservation"], s_now).Events)).Skus);
+        Assert.Equal([new RefundRequested("1")], order.On(s_events["paid"], s_now).Events);
+    }
+
+    private static Order OrderIn(OrderStatus status) => new("1", "88", [new("mug", 2, 9.9m), new("sofa", 1, 1000)], [new(status, s_now)]);
+}

@@ -1,0 +1,77 @@
+namespace AspireRedis.Shop.Tests.Full;
+
+public sealed class ContentionTests(ShopFixture fixture) : ContentionTestBase(fixture), IClassFixture<ShopFixture>
+{
+    [Fact]
+    public Task Fifty_simultaneous_buyers_get_exactly_the_items_in_stock() => AssertSoldOnceAsync(buyers: 50, stock: 5);
+
+    [Fact]
+    public async Task Orders_of_two_products_in_opposite_order_neither_block_each_other_nor_turn_everybody_away()
+    {
+        const int Stock = 2;
+        for (var round = 0; round < 3; round++)
+        {
+            var first = await _shop.NewProductAsync(Stock);
+            var second = await _shop.NewProductAsync(Stock);
+
+            var accepted = await OrderAllAsync(Enumerable.Range(0, 10).Select(i => new OrderRequest($"buyer-{i}", $"buyer-{i}@example.org",
+                i % 2 == 0 ? [new(first, 1), new(second, 1)] : [new(second, 1), new(first, 1)])));
+
+            await AssertConservedAsync(first, Stock, accepted);
+            await AssertConservedAsync(second, Stock, accepted);
+            // An order that reserves the first product must also be able to reserve the second one. An order must not fail because another
+            // order is about to return its items.
+            Assert.Equal(Stock, accepted.Count);
+        }
+    }
+
+    [Fact]
+    public async Task Refused_baskets_make_no_other_buyer_see_out_of_stock()
+    {
+        // 5 orders for both products and 15 orders for a console need exactly the 20 consoles.
+        var (console, game) = (await _shop.NewProductAsync(stock: 20), await _shop.NewProductAsync(stock: 5));
+
+        var accepted = await OrderAllAsync(Enumerable.Range(0, 60).Select(i => new OrderRequest($"buyer-{i}", $"buyer-{i}@example.org",
+            i % 4 == 0 ? [new(console, 1)] : [new(console, 1), new(game, 1)])));
+
+        Assert.Equal((15, 5), (accepted.Keys.Count(order => order.Lines.Count == 1), accepted.Keys.Count(order => order.Lines.Count == 2)));
+    }
+
+    [Fact]
+    public async Task Stock_is_conserved_when_single_and_double_orders_of_various_quantities_compete()
+    {
+        const int Stock = 30;
+        var first = await _shop.NewProductAsync(Stock);
+        var second = await _shop.NewProductAsync(Stock);
+
+        var accepted = await OrderAllAsync(Enumerable.Range(0, 60)
+            .Select(i => new OrderRequest($"buyer-{i}", $"buyer-{i}@example.org", (i % 4) switch
+        {
+            0 => [new(first, 1 + (i % 3)), new(second, 2)],
+            1 => [new(second, 1 + (i % 3)), new(first, 2)],
+            2 => [new(first, 3)],
+            _ => [new(second, 3)],
+        })));
+
+        await _shop.WaitUntilSettledAsync();
+        await AssertConservedAsync(first, Stock, accepted);
+        await AssertConservedAsync(second, Stock, accepted);
+        // The remaining items must be available for new orders.
+        foreach (var sku in (string[])[first, second])
+        {
+            var left = await _shop.StockAsync(sku);
+            if (left > 0)
+            {
+                await _shop.PlaceOrderAsync(OrderRequest.For(sku, left));
+            }
+            Assert.Equal(0, await _shop.StockAsync(sku));
+        }
+    }
+
+    private async Task AssertConservedAsync(string sku, int initial, IReadOnlyDictionary<OrderRequest, OrderAnswer> accepted)
+    {
+        var sold = accepted.Keys.SelectMany(order => order.Lines).Where(line => line.Sku == sku).Sum(line => line.Quantity);
+        Assert.Equal(initial, await _shop.StockAsync(sku) + sold);
+        await _shop.WaitForUnitsSoldAsync(sku, sold);
+    }
+}

@@ -1,0 +1,149 @@
+using System.Net;
+using System.Net.Http.Json;
+using System.Text;
+using System.Text.RegularExpressions;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using AspireRedis.Orders;
+using Microsoft.Extensions.Options;
+using Xunit.Abstractions;
+
+namespace AspireRedis.Shop.Tests.Full;
+
+[Collection(nameof(ManualShop))]
+public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper output)
+{
+    private readonly ShopSystem _shop = fixture.Shop;
+
+    [Fact]
+    public async Task Unpaid_order_is_deleted_after_a_day_a_paid_one_after_400_and_an_open_one_never()
+    {
+        var sku = await _shop.NewProductAsync(stock: 3);
+        var request = OrderRequest.For(sku, userId: sku);
+        var open = await _shop.PlaceUnpaidAsync(request);
+        var (paid, declined) = (await PlaceAsync(request, isPaid: true), await PlaceAsync(request, isPaid: false));
+        await _shop.WaitUntilSettledAsync();
+
+        Assert.Equal([declined, paid, open], await OrdersAfterAsync(TimeSpan.FromHours(24)));
+        Assert.Equal([paid, open], await OrdersAfterAsync(TimeSpan.FromHours(26)));
+        Assert.Equal([paid, open], await OrdersAfterAsync(TimeSpan.FromDays(399)));
+        Assert.Equal([open], await OrdersAfterAsync(TimeSpan.FromDays(401)));
+        Assert.Empty(await _shop.KeysAsync($"*:{paid}"));
+
+        async Task<IEnumerable<string>> OrdersAfterAsync(TimeSpan time)
+        {
+            await DeleteOldOrdersAsync(time);
+            return (await _shop.ListOrdersAsync(sku)).Orders.Select(order => order.OrderId);
+        }
+    }
+
+    [Fact]
+    public async Task Recurring_job_deletes_old_orders()
+    {
+        using var requested = await _shop.Orders.PostAsJsonAsync("/operations/api/jobs/run", new { name = "delete-old-orders" });
+
+        Assert.Equal(HttpStatusCode.OK, requested.StatusCode);
+        await Eventually.HoldsAsync(async () => Assert.True(
+            await _shop.Orders.GetFromJsonAsync<Page<RecurringJobStatus>>("/operations/api/jobs?name=delete-old-orders")
+                is { Items: [{ History: [{ Outcome: RecurringJobOutcome.Succeeded }, ..] }] }),
+            "the job has run");
+    }
+
+    [Fact]
+    public async Task Operator_deletes_a_settled_order_but_not_one_under_way()
+    {
+        var sku = await _shop.NewProductAsync(stock: 2);
+        var request = OrderRequest.For(sku, userId: sku);
+        var (paid, open) = (await PlaceAsync(request, isPaid: true), await _shop.PlaceUnpaidAsync(request));
+
+        await _shop.DeleteOrderAsync(paid);
+        using var refused = await _shop.Orders.DeleteAsync($"/orders/{open}");
+        using var repeated = await _shop.Orders.DeleteAsync($"/orders/{paid}");
+
+        await refused.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.OrderPlaced);
+        await repeated.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownOrder);
+        Assert.Equal([open], (await _shop.ListOrdersAsync(sku)).Orders.Select(order => order.OrderId));
+    }
+
+    [Fact]
+    public async Task Mail_address_of_a_deleted_order_is_nowhere_in_Redis()
+    {
+        var sku = await _shop.NewProductAsync(stock: 3);
+        var request = OrderRequest.For(sku, email: "erase@example.org");
+        string[] orderIds = [await PlaceAsync(request, isPaid: true, key: "1"), await PlaceAsync(request, isPaid: false, key: "2")];
+        await PlaceAsync(OrderRequest.For(sku, email: "keep@example.org"), isPaid: true);
+        await _shop.WaitUntilSettledAsync();
+
+        await Task.WhenAll(orderIds.Select(_shop.DeleteOrderAsync));
+
+        // A snapshot contains all data in memory, including stream entries that are only marked as deleted.
+        await _shop.Database.ExecuteAsync("CONFIG", "SET", "rdbcompression", "no");
+        await _shop.Database.ExecuteAsync("SAVE");
+        var data = await File.ReadAllTextAsync(
+            Path.Combine(_shop.Redis.Directory, _shop.Redis.Topology.Primary.Name, "dump.rdb"), Encoding.Latin1);
+        Assert.Contains("keep@example.org", data, StringComparison.Ordinal);
+        Assert.DoesNotContain(request.Email, data, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(true, 3500)]
+    [InlineData(false, 3000)]
+    public async Task Order_takes_little_memory_and_leaves_no_permanent_key(bool isPaid, int maxBytes)
+    {
+        const int Count = 50;
+        var request = OrderRequest.For(await _shop.NewProductAsync(stock: 1000));
+        // Creates the keys that all orders share.
+        await PlaceManyAsync();
+        var before = await MeasureAsync();
+
+        await PlaceManyAsync();
+
+        var after = await MeasureAsync();
+        var bytes = (after.Values.Sum(key => key.Bytes) - before.Values.Sum(key => key.Bytes)) / Count;
+        output.WriteLine($"{bytes} bytes and {(after.Count - before.Count) / (double)Count} keys for each order");
+        Assert.InRange(bytes, 1, maxBytes);
+        await DeleteOldOrdersAsync(isPaid ? TimeSpan.FromDays(401) : TimeSpan.FromHours(26));
+        // The sales figures remember each event for seven days.
+        Assert.All((await MeasureAsync()).Where(key => !before.ContainsKey(key.Key)),
+            key => Assert.True(key.Value.TimeToLive <= TimeSpan.FromDays(isPaid ? 7 : 1), $"{key}"));
+
+        async Task PlaceManyAsync()
+        {
+            await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => PlaceAsync(request, isPaid)));
+            await _shop.WaitUntilSettledAsync();
+        }
+
+        async Task<Dictionary<string, (long Bytes, TimeSpan? TimeToLive)>> MeasureAsync()
+        {
+            var sizes = new Dictionary<string, (long, TimeSpan?)>();
+            // Receipts, locks and jobs do not belong to an order.
+            foreach (var key in (await _shop.KeysAsync("*")).Where(key => !Regex.IsMatch(key, "^commit:|lock:|job[:-]")))
+            {
+                sizes[key] = ((long?)await _shop.Database.ExecuteAsync("MEMORY", "USAGE", key, "SAMPLES", "0") ?? 0,
+                    await _shop.Database.KeyTimeToLiveAsync(key));
+            }
+            return sizes;
+        }
+    }
+
+    [Fact]
+    public async Task Service_does_not_start_if_it_would_forget_orders_that_clients_may_still_repeat()
+    {
+        var error = await Assert.ThrowsAsync<OptionsValidationException>(
+            () => _shop.StartAnotherAsync(ShopSystem.OrdersApi, KeyValuePair.Create("Orders__RetentionPeriod", (string?)"12:00:00")));
+
+        Assert.Contains("RetentionPeriod", error.Message, StringComparison.Ordinal);
+    }
+
+    private Task DeleteOldOrdersAsync(TimeSpan later)
+        => _shop.OrdersInstance.Get<OrderStore>().RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow + later), default);
+
+    private async Task<string> PlaceAsync(OrderRequest request, bool isPaid, string? key = null)
+    {
+        var orderId = await _shop.PlaceUnpaidAsync(request, key);
+        await (isPaid ? _shop.PayAsync(orderId) : _shop.DeclineAsync(orderId));
+        await _shop.WaitForStatusAsync(orderId, isPaid ? "confirmed" : "rejected");
+        return orderId;
+    }
+}

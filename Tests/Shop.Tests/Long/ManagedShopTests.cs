@@ -1,0 +1,29 @@
+using System.Net;
+using System.Net.Http.Json;
+using AspireRedis.Harness;
+
+namespace AspireRedis.Shop.Tests.Long;
+
+/// <summary>Tests the shop on imitations of managed Redis services.</summary>
+public sealed class ManagedShopTests
+{
+    [ProgramTheory(RequiredProgram.Python)]
+    [InlineData("elasticache")]
+    [InlineData("elasticache-cluster")]
+    [InlineData("amr-oss")]
+    public async Task Three_of_fifty_buyers_get_a_sofa_and_an_email(string profile)
+    {
+        await using var shop = await ShopSystem.StartManagedAsync(profile);
+        var sku = await shop.NewProductAsync(stock: 3);
+
+        var responses = await Task.WhenAll(Enumerable.Range(0, 50).Select(_ => shop.PostOrderAsync(OrderRequest.For(sku))));
+
+        Assert.Equal(47, responses.Count(response => response.StatusCode == HttpStatusCode.Conflict));
+        foreach (var placed in responses.Where(response => response.StatusCode != HttpStatusCode.Conflict))
+        {
+            var answer = (await placed.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<OrderAnswer>())!;
+            Assert.Equal("replica", answer.Durability);
+            await shop.WaitForMailAsync(answer.OrderId);
+        }
+    }
+}

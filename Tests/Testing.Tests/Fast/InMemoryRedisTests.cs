@@ -1,0 +1,241 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Testing.Tests.Fast;
+
+/// <summary>Tests what only memory offers: the fake clock, the wait for work, and provoked faults.</summary>
+public sealed class InMemoryRedisTests : TestHosts
+{
+    private TimeProvider _clock = new FakeTimeProvider();
+
+    private FakeTimeProvider Clock => (FakeTimeProvider)_clock;
+
+    private InMemoryRedis Redis => Get<InMemoryRedis>();
+
+    [Fact]
+    public async Task Timer_fires_when_the_application_clock_reaches_its_time()
+    {
+        await StartHandlerAsync();
+        await Events.ScheduleAsync(new Credited("ann"), TimeSpan.FromMinutes(10));
+        await Redis.AdvanceAsync(TimeSpan.FromSeconds(599));
+        Assert.Empty(Redis.Published<Credited>());
+
+        Clock.Advance(TimeSpan.FromSeconds(1));
+
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the event arrives without a call of InMemoryRedis");
+        Assert.Equal([new("ann")], Redis.Published<Credited>());
+    }
+
+    [Fact]
+    public async Task Wait_covers_jobs_and_all_work_that_they_cause()
+    {
+        OnJob = token => Events.PublishAsync(new Credited("ann", 50), token);
+        OnEvent = (credited, _, token) => credited.Amount > 1 ? Events.PublishAsync(credited with { Amount = credited.Amount - 1 }, token)
+            : Get<IChannels>().SendAsync(new Audited("done"), token);
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *")
+            .AddHandler<Credited, Handler>("bank").AddChannelHandler<Audited, Handler>());
+
+        await Redis.AdvanceAsync(TimeSpan.FromDays(1));
+
+        Assert.Equal((24, 24 * 50, 24), (Occurrences.Count, Deliveries.Count, Notes.Count));
+    }
+
+    [Fact]
+    public async Task Jump_of_the_clock_runs_only_the_latest_occurrence()
+    {
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *"));
+
+        Clock.Advance(TimeSpan.FromDays(1));
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Equal([Clock.GetUtcNow()], Occurrences);
+    }
+
+    [Fact]
+    public async Task Failing_job_and_failing_event_use_up_their_attempts()
+    {
+        (OnJob, OnEvent) = (_ => throw new IOException(), (_, _, _) => throw new IOException());
+        await StartAsync(redis => redis.AddRecurringJob<Handler>("daily", "1 0 * * *", job => job.MaxAttempts = 3)
+            .AddHandler<Credited, Handler>("bank"));
+        await Events.PublishAsync(new Credited("ann"));
+
+        await Redis.AdvanceAsync(TimeSpan.FromHours(3));
+
+        Assert.Equal((3, 40), (Occurrences.Count, Assert.Single(Redis.DeadLetters()).Deliveries));
+        var checks = (await Get<HealthCheckService>().CheckHealthAsync()).Entries;
+        Assert.Equal(HealthStatus.Degraded, checks["consumers"].Status);
+    }
+
+    [Fact]
+    public async Task Handler_that_returns_because_it_was_cancelled_has_not_handled_its_event()
+    {
+        OnEvent = (_, _, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token));
+        await StartHandlerAsync(group => (group.HandlerTimeout, group.MaxDeliveries) = (TimeSpan.FromMinutes(1), 1));
+        await Events.PublishAsync(new Credited("ann"));
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the handler runs");
+
+        Clock.Advance(TimeSpan.FromMinutes(1));
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Contains("HandlerTimeout", Assert.Single(Redis.DeadLetters()).Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Clock_may_fire_its_timers_on_a_thread_that_reads_the_data()
+    {
+        var clock = new JumpingClock();
+        _clock = clock;
+        await StartHandlerAsync();
+        await Events.ScheduleAsync(new Credited("ann"), JumpingClock.Jump);
+        await clock.TimerStarted.Task.WaitAsync(Eventually.DefaultBound);
+
+        await Task.Run(() =>
+        {
+            clock.JumpingThread = Thread.CurrentThread;
+            return Redis.Published<Credited>();
+        }).WaitAsync(Eventually.DefaultBound);
+
+        await Eventually.TrueAsync(() => !Deliveries.IsEmpty, "the event arrives");
+    }
+
+    [Fact]
+    public async Task Duplicates_reach_the_handler_but_not_its_transaction()
+    {
+        OnEvent = (_, _, _) => CreditAsync();
+        await StartHandlerAsync();
+        Redis.DeliverEventsTwice = true;
+        await Events.PublishAsync(new Credited("ann"));
+        await Events.PublishAsync(new Credited("bob"));
+        await Redis.WaitUntilIdleAsync();
+        Assert.Equal(4, Deliveries.Count);
+
+        Redis.DeliverEventsTwice = false;
+        Assert.Equal(1, Redis.Redeliver<Credited>(credited => credited.AccountId == "bob"));
+        await Redis.WaitUntilIdleAsync();
+
+        Assert.Equal((5, "bob", 2), (Deliveries.Count, Deliveries.Last().Event.AccountId, await BalanceAsync()));
+    }
+
+    [Fact]
+    public async Task Function_runs_twice_and_commits_once()
+    {
+        await StartAsync();
+        Redis.RunTransactionsTwice = true;
+        var runs = 0;
+
+        await Store.WriteAsync(tx => tx.Publish(new Credited("ann", ++runs)));
+
+        Assert.Equal([new("ann", 2)], Redis.Published<Credited>());
+    }
+
+    [Fact]
+    public async Task Reply_is_lost_once_for_the_chosen_type_and_its_commit_stays()
+    {
+        await StartAsync();
+        Redis.LoseNextReply<Account>();
+        await Events.PublishAsync(new Credited("ann"));
+        Redis.LoseNextReply<Credited>();
+
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => CreditAsync());
+        await CreditAsync();
+        await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => Events.PublishAsync(new Credited("bob")));
+
+        Assert.Equal((2, 2), (await BalanceAsync(), Redis.Published<Credited>().Count));
+    }
+
+    [Fact]
+    public async Task Lost_lease_goes_to_the_next_waiter_and_commits_nothing()
+    {
+        await StartAsync();
+        await using var lost = await Leases.AcquireAsync("audit:1");
+        var waiting = Leases.AcquireAsync("audit:1");
+
+        Redis.LoseLeases("audit:");
+
+        await using var next = await waiting;
+        Assert.Equal((true, true), (lost.LostToken.IsCancellationRequested, next.IsHeld));
+        await Assert.ThrowsAsync<LeaseLostException>(() => CreditAsync(options: new() { Leases = [lost] }));
+        var error = Assert.Throws<InvalidOperationException>(() => Redis.LoseLeases("typo"));
+        Assert.Contains("audit:1", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Leader_service_starts_again_after_it_has_lost_its_lease()
+    {
+        List<ILease> terms = [];
+        await StartAsync(redis => redis.AddLeaderService<Leader>("sweeper").Services.AddSingleton(terms));
+        await Eventually.TrueAsync(() => terms.Count == 1, "the service starts");
+
+        Redis.LoseLeases("leader:sweeper");
+
+        await Eventually.TrueAsync(() => terms.Count == 2, "the service starts again");
+        await Assert.ThrowsAsync<LeaseLostException>(() => CreditAsync(options: new() { Leases = [terms[0]] }));
+        await CreditAsync(options: new() { Leases = [terms[1]] });
+    }
+
+    [Fact]
+    public async Task Events_can_be_read_without_a_host()
+    {
+        await using var services = new ServiceCollection().AddRedisCoordinationCore().Services.UseInMemoryRedis().BuildServiceProvider();
+
+        await services.GetRequiredService<IEventPublisher>().PublishAsync(new Credited("ann"));
+
+        Assert.Equal([new("ann")], services.GetRequiredService<InMemoryRedis>().Published<Credited>());
+    }
+
+    [Fact]
+    public async Task Deployments_are_separate_and_healthy_and_refuse_scripts()
+    {
+        var host = await StartAsync(redis => redis.Services.AddRedisCoordinationCore("other"));
+
+        await host.Services.GetRequiredKeyedService<IEventPublisher>("other").PublishAsync(new Credited("ann"));
+
+        Assert.Single(host.Services.GetRequiredKeyedService<InMemoryRedis>("other").Published<Credited>());
+        Assert.Empty(host.Services.GetRequiredKeyedService<InMemoryRedis>("redis").Published<Credited>());
+        Assert.Equal(HealthStatus.Healthy, (await Get<HealthCheckService>().CheckHealthAsync()).Status);
+        Assert.Contains("real Redis", Assert.Throws<NotSupportedException>(Get<IRedisCommands>).Message, StringComparison.Ordinal);
+        Assert.Throws<InvalidOperationException>(() => new ServiceCollection().UseInMemoryRedis());
+    }
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.AddSingleton(_clock).UseInMemoryRedis();
+
+    private sealed class Leader(ILease lease, List<ILease> terms) : BackgroundService
+    {
+        protected override Task ExecuteAsync(CancellationToken stoppingToken)
+        {
+            terms.Add(lease);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>Fires its timers while it is read, as any fake clock does if another thread is advancing it.</summary>
+    private sealed class JumpingClock : FakeTimeProvider
+    {
+        public static readonly TimeSpan Jump = TimeSpan.FromMinutes(7);
+
+        public TaskCompletionSource TimerStarted { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public Thread? JumpingThread { get; set; }
+
+        public override DateTimeOffset GetUtcNow()
+        {
+            if (JumpingThread == Thread.CurrentThread)
+            {
+                JumpingThread = null;
+                Advance(Jump);
+            }
+            return base.GetUtcNow();
+        }
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            var timer = base.CreateTimer(callback, state, dueTime, period);
+            _ = dueTime == Jump && TimerStarted.TrySetResult();
+            return timer;
+        }
+    }
+}

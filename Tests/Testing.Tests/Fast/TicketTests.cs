@@ -1,0 +1,154 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Net.Http.Json;
+using Microsoft.AspNetCore.Mvc.Testing;
+using Microsoft.AspNetCore.TestHost;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Time.Testing;
+using Tickets;
+
+namespace AspireRedis.Testing.Tests.Fast;
+
+/// <summary>Tests the rules of the ticket sample without Redis.</summary>
+public sealed class TicketTests : IAsyncLifetime
+{
+    private readonly Gateway _gateway = new();
+    private readonly WebApplicationFactory<Program> _app;
+    private readonly HttpClient _http;
+    private readonly InMemoryRedis _redis;
+
+    public TicketTests()
+    {
+        #region Start
+        _app = new WebApplicationFactory<Program>().WithWebHostBuilder(host => host.ConfigureTestServices(services => services
+            .UseInMemoryRedis()
+            .AddLogging(logging => logging.ClearProviders())
+            .AddSingleton<TimeProvider>(new FakeTimeProvider())
+            .AddSingleton<PaymentGateway>(_gateway)));
+        _http = _app.CreateClient();
+        _redis = _app.Services.GetRequiredService<InMemoryRedis>();
+        #endregion
+    }
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync() => await _app.DisposeAsync();
+
+    [Fact]
+    public async Task Hold_expires_after_ten_minutes_and_frees_its_seats()
+    {
+        #region Expiry
+        var booking = await HoldAsync("A1");
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(9));
+        Assert.Equal(Status.Held, await StatusAsync(booking));
+
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(2));
+
+        Assert.Equal(Status.Expired, await StatusAsync(booking));
+        Assert.Equal([new HoldExpired(booking.Id)], _redis.Published<HoldExpired>());
+        #endregion
+        Assert.Equal(HttpStatusCode.Conflict, await ConfirmAsync(booking));
+        await HoldAsync("A1");
+    }
+
+    [Fact]
+    public async Task One_of_many_buyers_gets_a_seat_and_the_others_hold_nothing()
+    {
+        var answers = await Task.WhenAll(Enumerable.Range(1, 10).Select(n => PostAsync($"buyer-{n}", $"B{n}", "B0")));
+
+        var winner = await ReadAsync(Assert.Single(answers, answer => answer.StatusCode != HttpStatusCode.Conflict));
+        await HoldAsync([.. Enumerable.Range(1, 10).Select(n => $"B{n}").Except(winner.Seats)]);
+        Assert.Equal(HttpStatusCode.BadRequest, (await PostAsync("no seat")).StatusCode);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Confirmed_booking_is_charged_once_issued_and_never_expires(bool isEverythingRepeated)
+    {
+        _redis.DeliverEventsTwice = _redis.RunTransactionsTwice = isEverythingRepeated;
+        var booking = await HoldAsync("A1");
+
+        Assert.Equal((HttpStatusCode.OK, HttpStatusCode.OK), (await ConfirmAsync(booking), await ConfirmAsync(booking)));
+        await _redis.AdvanceAsync(TimeSpan.FromHours(1));
+
+        Assert.Equal(Status.Issued, await StatusAsync(booking));
+        Assert.Equal(["charge"], _gateway.Calls);
+        Assert.Empty(_redis.Published<HoldExpired>());
+    }
+
+    [Fact]
+    public async Task Booking_is_refunded_and_its_seat_freed_if_the_printer_jams()
+    {
+        var booking = await HoldAsync("A13");
+
+        await ConfirmAsync(booking);
+        await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(Status.Refunded, await StatusAsync(booking));
+        Assert.Equal(["charge", "refund"], _gateway.Calls);
+        Assert.True(_redis.DeadLetters() is [{ Group: "issue", Deliveries: 3 }]);
+        await HoldAsync("A13");
+    }
+
+    [Fact]
+    public async Task Booking_is_refunded_and_never_charged_again_if_its_charge_keeps_failing()
+    {
+        _gateway.LosesReplies = true;
+        var booking = await HoldAsync("A1");
+
+        await ConfirmAsync(booking);
+        await _redis.AdvanceAsync(TimeSpan.FromHours(3));
+        _redis.Redeliver<BookingConfirmed>();
+        await _redis.WaitUntilIdleAsync();
+
+        Assert.Equal(Status.Refunded, await StatusAsync(booking));
+        Assert.Equal([.. Enumerable.Repeat("charge", 40), "refund"], _gateway.Calls);
+    }
+
+    [Fact]
+    public async Task Repeated_request_gets_the_booking_whose_reply_was_lost()
+    {
+        _redis.LoseNextReply<Booking>();
+        Assert.Equal(HttpStatusCode.InternalServerError, (await PostAsync("key", "A1")).StatusCode);
+        Assert.Equal(HttpStatusCode.Conflict, (await PostAsync("other key", "A1")).StatusCode);
+
+        var booking = await ReadAsync(await PostAsync("key", "A1"));
+
+        Assert.Equal(Status.Held, await StatusAsync(booking));
+    }
+
+    private Task<HttpResponseMessage> PostAsync(string key, params string[] seats) => _http.SendAsync(
+        new(HttpMethod.Post, "/bookings") { Content = JsonContent.Create(seats), Headers = { { "Idempotency-Key", key } } });
+
+    private async Task<Booking> HoldAsync(params string[] seats) => await ReadAsync(await PostAsync($"{Guid.NewGuid()}", seats));
+
+    private async Task<HttpStatusCode> ConfirmAsync(Booking booking)
+        => (await _http.PostAsync($"/bookings/{booking.Id}/confirm", null)).StatusCode;
+
+    private async Task<Status> StatusAsync(Booking booking) => (await ReadAsync(await _http.GetAsync($"/bookings/{booking.Id}"))).Status;
+
+    private static async Task<Booking> ReadAsync(HttpResponseMessage response)
+        => (await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<Booking>())!;
+
+    private sealed class Gateway() : PaymentGateway(NullLogger<PaymentGateway>.Instance)
+    {
+        public ConcurrentQueue<string> Calls { get; } = [];
+
+        public bool LosesReplies { get; set; }
+
+        public override Task ChargeAsync(Booking booking, CancellationToken token)
+        {
+            Calls.Enqueue("charge");
+            return LosesReplies ? throw new HttpRequestException("The reply was lost.") : Task.CompletedTask;
+        }
+
+        public override Task RefundAsync(Booking booking, CancellationToken token)
+        {
+            Calls.Enqueue("refund");
+            return Task.CompletedTask;
+        }
+    }
+}

@@ -1,0 +1,228 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using AspireRedis.Tool;
+using AspireRedis.Tool.Doctor.Reading;
+using AspireRedis.Tool.Doctor.Rules;
+using StackExchange.Redis;
+using Xunit;
+
+namespace AspireRedis.Topology.Tests.Full.Doctor;
+
+/// <summary>Causes one problem at a time. The <c>doctor</c> command must detect this problem, and no other.</summary>
+public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>
+{
+    private const string Service = "shop";
+
+    // Tests cannot reproduce problems that require another machine, clock or kernel. Instead, these functions modify the data that was read
+    // from a healthy deployment.
+    private static readonly Dictionary<string, Func<Deployment, Deployment>> s_elsewhere = new()
+    {
+        ["version"] = d => Each(d, s => s with { Info = With(s.Info, "redis_version", "6.2.14") }),
+        // All Valkey versions report Redis version 7.2.4, so this function changes the Valkey version.
+        ["versions-differ"] = d => First(d, s => s with { Info = With(s.Info, "valkey_version", "8.1.2") }),
+        ["clocks"] = d => First(d, s => s with { Clock = s.Clock + TimeSpan.FromSeconds(2) }),
+        ["far-away"] = d => First(d, s => s with { IsLocal = false, IsEncrypted = true, RoundTrip = TimeSpan.FromMilliseconds(20) }),
+        ["no-tls"] = d => First(d, s => s with { IsLocal = false }),
+        ["one-machine"] = d => d with { Sentinels = [.. d.Sentinels.Select(s => s with { IsLocal = false, IsOpen = false })] },
+        ["huge-pages"] = d => Each(d, s => s with { Machine = new Machine(true, 1, null) }),
+        ["overcommit"] = d => Each(d, s => s with { Machine = new Machine(false, 0, null), Info = With(s.Info, "used_memory", s.Info["total_system_memory"]) }),
+        ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, new DiskSpace(1000, 2000)) }),
+        ["few-sentinels"] = d => d with { Sentinels = [.. d.Sentinels.Take(2).Select(s => s with { Known = 2 })] },
+        ["replica-behind"] = d => d with
+        {
+            Servers = [d.Servers[0], d.Servers[1] with { Info = With(d.Servers[1].Info, "master_link_status", "down") }, d.Servers[2]],
+        },
+        ["unread-group"] = d => d with { Streams = [new("orders", 5, 9, TimeSpan.Zero, [new("mailers", 5, TimeSpan.FromMinutes(9))])] },
+    };
+
+    private LocalRedis Redis => fixture.Redis;
+
+    public static TheoryData<string> Elsewhere => [.. s_elsewhere.Keys];
+
+    [Fact]
+    public async Task Nothing_is_wrong_with_what_this_library_configures()
+    {
+        var (exitCode, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
+
+        Assert.Contains("No problems found", output, StringComparison.Ordinal);
+        Assert.Matches(@"^shop: 1 primary, 2 replicas, 3 Sentinels, (Redis|Valkey) \d", output);
+        Assert.Equal(ExitCode.Success, exitCode);
+    }
+
+    [Theory]
+    [InlineData("eviction", "maxmemory-policy", "volatile-lru")]
+    [InlineData("no-maxmemory", "maxmemory", "0")]
+    [InlineData("maxmemory-too-high", "maxmemory", "100000gb")]
+    [InlineData("no-append-only-file", "appendonly", "no")]
+    [InlineData("no-fsync", "appendfsync", "no")]
+    [InlineData("min-replicas", "min-replicas-to-write", "2")]
+    [InlineData("no-candidate", "replica-priority", "0")]
+    [InlineData("small-backlog", "repl-backlog-size", "1mb")]
+    [InlineData("slow-copy", "repl-diskless-sync-delay", "5")]
+    [InlineData("replica-buffer", "client-output-buffer-limit", "replica 32mb 8mb 60")]
+    [InlineData("subscriber-buffer", "client-output-buffer-limit", "pubsub 0 0 0")]
+    [InlineData("idle-timeout", "timeout", "1000")]
+    [InlineData("keep-alive", "tcp-keepalive", "0")]
+    // Makes the server also listen on an address that this machine does not have. Other machines can therefore not connect to the server.
+    [InlineData("no-password", "bind", "127.0.0.1 -198.51.100.1")]
+    public async Task A_setting_that_is_wrong_is_found(string id, string setting, string value)
+    {
+        var before = (string)((object?[])(await Redis[Redis.Topology.Primary].ExecuteAsync(default, "CONFIG", "GET", setting))!)[1]!;
+        await SetAsync(setting, value);
+        try
+        {
+            Assert.Equal([id], await Examination.OfAsync(fixture.ConnectionString));
+        }
+        finally
+        {
+            await SetAsync(setting, before);
+        }
+    }
+
+    [Theory]
+    [InlineData("quorum", "quorum", "1", "2")]
+    [InlineData("down-after", "down-after-milliseconds", "1500", "2000")]
+    public async Task A_setting_of_a_Sentinel_that_is_wrong_is_found(string id, string setting, string value, string before)
+    {
+        var sentinel = Redis[Redis.Topology.Sentinels[1]];
+        await sentinel.ExecuteAsync(default, "SENTINEL", "SET", Service, setting, value);
+        try
+        {
+            Assert.Equal([id], await Examination.OfAsync(fixture.ConnectionString));
+        }
+        finally
+        {
+            await sentinel.ExecuteAsync(default, "SENTINEL", "SET", Service, setting, before);
+        }
+    }
+
+    [Theory]
+    [MemberData(nameof(Elsewhere))]
+    public async Task What_is_wrong_elsewhere_is_found(string id)
+    {
+        var deployment = await Examination.ReadAsync(fixture.ConnectionString);
+
+        Assert.Equal([id], Rule.Examine(s_elsewhere[id](deployment)).Select(f => f.Rule.Id));
+    }
+
+    [Fact]
+    public async Task Streams_that_nobody_reads_and_dead_letters_and_streams_without_an_end_are_found()
+    {
+        var primary = Redis[Redis.Topology.Primary];
+        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "unread", "mailers", "$", "MKSTREAM");
+        Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
+        await primary.ExecuteAsync(default, "XADD", "unread", "*", "recipient", "a@example.org");
+        Assert.Equal(["unread-group"], await Examination.OfAsync(fixture.ConnectionString));
+        // The only unread entry has been deleted, so the server cannot report how many entries are unread.
+        await primary.ExecuteAsync(default, "XGROUP", "SETID", "unread", "mailers", "$");
+        var withdrawn = (string)(await primary.ExecuteAsync(default, "XADD", "unread", "*", "recipient", "b@example.org"))!;
+        await primary.ExecuteAsync(default, "XDEL", "unread", withdrawn);
+        Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
+        await primary.ExecuteAsync(default, "DEL", "unread");
+
+        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
+        Assert.Equal(["dead-letters"], await Examination.OfAsync(fixture.ConnectionString));
+        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
+
+        await primary.ExecuteAsync(default, "EVAL", "for i = 1, 10000 do redis.call('XADD', KEYS[1], i .. '-0', 'a', 'b') end", "1", "endless");
+        Assert.Equal(["endless-stream"], await Examination.OfAsync(fixture.ConnectionString));
+        await primary.ExecuteAsync(default, "DEL", "endless");
+    }
+
+    [Fact]
+    public async Task A_service_that_may_do_everything_or_lacks_something_is_found()
+    {
+        var primary = Redis[Redis.Topology.Primary];
+        await using (await ConnectAsync("Orders"))
+        {
+            Assert.Equal(["almighty-service"], await Examination.OfAsync(fixture.ConnectionString));
+        }
+
+        await primary.ExecuteAsync(default, "ACL", "SETUSER", "orders", "on", ">secret", "~job:*", "+@all", "-@dangerous");
+        await using (var orders = await ConnectAsync("Orders,user=orders,password=secret"))
+        {
+            await Assert.ThrowsAsync<RedisServerException>(() => orders.GetDatabase().StringSetAsync("order:1", "placed"));
+            var (_, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
+            Assert.Contains("orders lacks ~order:1", output, StringComparison.Ordinal);
+            Assert.Equal(["refused"], await Examination.OfAsync(fixture.ConnectionString));
+        }
+        await primary.ExecuteAsync(default, "ACL", "DELUSER", "orders");
+        await primary.ExecuteAsync(default, "ACL", "LOG", "RESET");
+
+        Task<ConnectionMultiplexer> ConnectAsync(string name)
+            => ConnectionMultiplexer.ConnectAsync(
+                RedisConnectionString.Parse($"{Redis.Topology.ConnectionStringOf(primary.Node)},name={name}"));
+    }
+
+    [Fact]
+    public async Task Servers_that_are_reached_without_Sentinels_are_found_from_any_of_them()
+        => Assert.Equal(["no-sentinels"], await Examination.OfAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0])));
+
+    [Fact]
+    public async Task Examination_changes_nothing_in_the_deployment()
+    {
+        var primary = Redis[Redis.Topology.Primary];
+        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "events:order-placed:{default}:dead", "readers", "$", "MKSTREAM");
+        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
+        var before = await StateAsync();
+
+        Assert.NotEmpty(await Examination.OfAsync(fixture.ConnectionString));
+
+        Assert.Equal(before, await StateAsync());
+        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
+
+        async Task<List<string?>> StateAsync()
+        {
+            var state = new List<string?>();
+            foreach (var server in Redis.Topology.Servers.Select(s => Redis[s]))
+            {
+                // This counter increases with every write, even if a later write undoes it.
+                state.Add(((string)(await server.ExecuteAsync(default, "INFO", "persistence"))!).Split("\r\n")
+                    .Single(line => line.StartsWith("rdb_changes_since_last_save", StringComparison.Ordinal)));
+                state.AddRange(((object?[])(await server.ExecuteAsync(default, "CONFIG", "GET", "*"))!).Select(value => value?.ToString()));
+                state.AddRange(((object?[])(await server.ExecuteAsync(default, "ACL", "LIST"))!).Select(value => value?.ToString()));
+            }
+            string[] settings = ["config-epoch", "quorum", "down-after-milliseconds", "failover-timeout", "parallel-syncs"];
+            foreach (var sentinel in Redis.Topology.Sentinels)
+            {
+                state.AddRange(((object?[])(await Redis[sentinel].ExecuteAsync(default, "SENTINEL", "MASTER", Service))!).Chunk(2)
+                    .Where(field => settings.Contains((string)field[0]!)).Select(field => $"{field[0]} {field[1]}"));
+            }
+            return state;
+        }
+    }
+
+    [Fact]
+    public async Task Nodes_that_are_gone_are_found()
+    {
+        var (one, other) = (Redis[Redis.Topology.Sentinels[0]], Redis[Redis.Topology.Sentinels[1]]);
+        one.Kill();
+        Assert.Equal(["not-reached"], await Examination.OfAsync(fixture.ConnectionString));
+
+        other.Kill();
+        // The remaining Sentinel considers the others failed only after a timeout.
+        await Eventually.HoldsAsync(async () => Assert.Equal(["no-failover", "not-reached"],
+            await Examination.OfAsync(fixture.ConnectionString)), "doctor reports that the remaining Sentinel cannot start a failover");
+        await one.StartAsync();
+        await other.StartAsync();
+        await Redis.WaitUntilCompleteAsync();
+    }
+
+    private async Task SetAsync(string setting, string value)
+    {
+        foreach (var server in Redis.Topology.Servers)
+        {
+            await Redis[server].ExecuteAsync(default, "CONFIG", "SET", setting, value);
+        }
+    }
+
+    private static Deployment Each(Deployment deployment, Func<Server, Server> change)
+        => deployment with { Servers = [.. deployment.Servers.Select(change)] };
+
+    private static Deployment First(Deployment deployment, Func<Server, Server> change)
+        => deployment with { Servers = [change(deployment.Servers[0]), .. deployment.Servers.Skip(1)] };
+
+    private static NodeFields With(NodeFields info, string field, string value) => new([.. info.All, new(field, value)]);
+}

@@ -1,0 +1,28 @@
+using AspireRedis.Harness;
+using Xunit;
+
+namespace AspireRedis.Topology.Tests.Full;
+
+public sealed class SentinelTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>
+{
+    [Fact]
+    public async Task What_is_missing_is_said_when_the_topology_is_not_complete()
+    {
+        var redis = fixture.Redis;
+        await redis.WaitUntilCompleteAsync();
+        var sentinel = redis[redis.Topology.Sentinels[2]];
+        sentinel.Kill();
+
+        // On a busy machine, the wait can time out before it has checked every node. Its message then does not mention the Sentinel.
+        await Eventually.HoldsAsync(
+            async () =>
+            {
+                var error = await Assert.ThrowsAsync<TimeoutException>(() => redis.WaitUntilCompleteAsync(TimeSpan.FromSeconds(1)));
+                Assert.True(error.Message.Contains($"{sentinel.Node.Port}", StringComparison.Ordinal), error.Message);
+            },
+            "the timeout message contains the port of the killed Sentinel");
+
+        await sentinel.RestartAsync();
+        await redis.WaitUntilCompleteAsync();
+    }
+}

@@ -1,0 +1,26 @@
+using AspireRedis.Harness;
+using AspireRedis.LocalServers;
+using Xunit;
+
+namespace AspireRedis.Topology.Tests.Support;
+
+/// <summary>Starts two regions for one test class.</summary>
+public sealed class RegionsFixture : IAsyncLifetime
+{
+    private readonly TemporaryDirectory _directory = new();
+    private LocalRegions? _regions;
+
+    public LocalRegions Regions => _regions!;
+
+    public async Task InitializeAsync()
+        => _regions = await LocalRegions.StartAsync(_directory.Path, latency: TimeSpan.FromMilliseconds(20));
+
+    public async Task DisposeAsync()
+    {
+        if (_regions is not null)
+        {
+            await _regions.DisposeAsync();
+        }
+        _directory.Dispose();
+    }
+}
