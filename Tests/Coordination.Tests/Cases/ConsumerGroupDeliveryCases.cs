@@ -11,13 +11,14 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{early}", 0, 250);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{early}"), new() { Group = "g" });
-        await Eventually.TrueAsync(() => group.Received.Count == 250, "the early events are handled");
+        await group.ReceivedAsync(250);
 
         await client.AppendNumbersAsync("{early}", 250, 250);
 
-        await Eventually.TrueAsync(() => group.Received.Count == 500, "the later events are handled");
+        await group.ReceivedAsync(500);
         Assert.Equal(Enumerable.Range(0, 500), group.Received.Numbers());
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{early}", "g") == 0, "all events are acknowledged");
+        await group.AcknowledgedAsync(500);
+        Assert.Equal(0, await client.Database.PendingAsync("{early}", "g"));
     }
 
     [Fact]
@@ -31,7 +32,7 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
 
         await client.AppendNumbersAsync("{first-entry}", 1, 1);
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
     }
 
     [Fact]

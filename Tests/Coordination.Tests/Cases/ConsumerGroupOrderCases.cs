@@ -44,9 +44,10 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
             (message, _) => message.Value.Number == 5 ? throw new InvalidOperationException("always")
             : Task.CompletedTask);
 
-        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{poisoned-key}:dead") == 2,
-            "both events are dead letters");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{poisoned-key}", "g") == 0, "no event is pending");
+        await group.DeadLetteredAsync(2);
+        Assert.Equal(2, await client.Database.StreamLengthAsync("{poisoned-key}:dead"));
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(0, await client.Database.PendingAsync("{poisoned-key}", "g"));
         Assert.Equal([5, 5, 15], group.Received.Select(m => m.Value.Number));
     }
 
@@ -59,8 +60,10 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
             Ordered("{no-key}").With(events => events.OrderingKey = e => e.Number == 5 ? throw new InvalidOperationException("no key") : "6"),
             Options(o => o.MaxDeliveries = 2));
 
-        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{no-key}:dead") == 1, "the event is a dead letter");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{no-key}", "g") == 0, "nothing is pending");
+        await group.DeadLetteredAsync(1);
+        Assert.Equal(1, await client.Database.StreamLengthAsync("{no-key}:dead"));
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(0, await client.Database.PendingAsync("{no-key}", "g"));
         Assert.Equal([6], group.Received.Select(m => m.Value.Number));
     }
 
@@ -82,7 +85,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
 
         gate.SetResult();
 
-        await Eventually.TrueAsync(() => group.Received.Count == 500, "all events are handled");
+        await group.ReceivedAsync(500);
         AssertOrdered(group, 500);
     }
 
@@ -94,7 +97,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
         await client.Database.ReadWithoutAcknowledgingAsync("{second-life}", "g", "stable", 60);
         await using var group = new RunningGroup<Numbered>(client, Ordered("{second-life}"), Options(o => o.Consumer = "stable"));
 
-        await Eventually.TrueAsync(() => group.Received.Count == 100, "all events are handled");
+        await group.ReceivedAsync(100);
         AssertOrdered(group, 100);
     }
 }

@@ -43,13 +43,13 @@ public abstract class DeadLettersCases(IRedisFixture redis)
         await FailAsync(client, "{requeued}", "g", 1);
         var letter = (await letters.ListAsync("{requeued}")).Items.Single();
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{requeued}"), new() { Group = "other" });
-        await Eventually.TrueAsync(() => other.Received.Count == 1, "the other group has handled the event");
+        await other.ReceivedAsync(1);
 
         var id = await letters.RequeueAsync("{requeued}", letter.Id);
 
         Assert.NotNull(id);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{requeued}"), new() { Group = "g" });
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event's group receives it");
+        await group.ReceivedAsync(1);
         var message = group.Received.Single();
         Assert.Equal((id, letter.Fields["event_id"], 1L, new Numbered(0)),
             (message.EntryId, message.EventId, message.DeliveryCount, message.Value));
@@ -107,7 +107,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
 
         Assert.Equal(20, (await letters.ListAsync("{many}")).Items.Count);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{many}"), new() { Group = "g" });
-        await Eventually.TrueAsync(() => group.Received.Count == 19, "the events are handled");
+        await group.ReceivedAsync(19);
         Assert.Equal(Enumerable.Range(0, 20)
             .Where(n => n != int.Parse(removed.Fields["number"], System.Globalization.CultureInfo.InvariantCulture)),
             group.Received.Numbers());

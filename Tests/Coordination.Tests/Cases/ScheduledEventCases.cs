@@ -47,7 +47,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
         await client.EventsOf(topic).CancelScheduledAsync<Numbered>("cancelled");
 
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
-        await Eventually.TrueAsync(() => group.Received.Count > 0, "the earlier event arrives");
+        await group.ReceivedAsync(1);
         await client.EventsOf(topic).ScheduleAsync(new Numbered(6), TimeSpan.Zero, "last");
         await Eventually.TrueAsync(() => group.Received.Count > 1, "the last event arrives");
         Assert.Equal([5, 6], group.Received.Select(m => m.Value.Number));
@@ -103,7 +103,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
 
         await client.EventsOf(topic).ScheduleAsync(new Numbered(1), TimeSpan.FromMilliseconds(300));
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event arrives");
+        await group.ReceivedAsync(1);
         Assert.InRange(group.Received.Single().Context.OccurredAt, earliest, DateTimeOffset.MaxValue);
     }
 }

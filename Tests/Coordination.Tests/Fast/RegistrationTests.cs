@@ -26,7 +26,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
         var recorder = provider.GetRequiredService<Recorder>();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = new RunningGroup<Numbered>(client, topic, new() { Group = "other" });
-        await Eventually.TrueAsync(() => other.Received.Count == 1, "a group that runs without the host gets the event");
+        await other.ReceivedAsync(1);
         Assert.Empty(recorder.Groups);
 
         ((ApplicationLifetime)provider.GetRequiredService<IHostApplicationLifetime>()).NotifyStarted();

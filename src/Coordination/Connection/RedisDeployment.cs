@@ -76,7 +76,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         var connecting = Connecting = ConnectionAttempt.ConnectAsync(options);
         _single = [_primary = new RedisPrimary(Shared, _options, guard?.Guard, PrimaryOf) { Address = address, Clock = clock }];
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
-        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.RetryTimeout, Clock))
+        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock))
             : Background.Run(() => DetectTopologyAsync(forCluster, loggers));
         _watching = address is null ? _watching : Background.Run(async () =>
         {
@@ -225,7 +225,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         ConfigurationOptions options, ILoggerFactory? loggers = null, bool forcesFailover = false)
     {
         var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
-        await Task.WhenAny(deployment.Connected, Task.Delay(RedisPrimary.RetryTimeout, deployment.Clock)).ConfigureAwait(false);
+        await Task.WhenAny(deployment.Connected, Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock)).ConfigureAwait(false);
         return deployment;
     }
 
@@ -408,7 +408,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         try
         {
             _cluster = FollowCluster(options, loggers, forcesFailover: false);
-            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.RetryTimeout, Clock, _stopping.Token))
+            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock, _stopping.Token))
                 .ConfigureAwait(false);
         }
         catch (ArgumentException e)

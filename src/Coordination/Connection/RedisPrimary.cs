@@ -20,11 +20,8 @@ internal sealed class RedisPrimary(
     Func<IConnectionMultiplexer> shared, Func<ConfigurationOptions> options, IWriteGuard? guard = null,
     Func<RedisKey, RedisPrimary>? owner = null, int index = 0)
 {
-    /// <summary>
-    /// The time for which a failed command is retried: 5 seconds, which is also the client's default timeout. A failover usually takes less
-    /// time.
-    /// </summary>
-    public static readonly TimeSpan RetryTimeout = TimeSpan.FromSeconds(5);
+    /// <summary>5 seconds, which is also the client's default timeout. A failover usually takes less time.</summary>
+    public static readonly TimeSpan DefaultRetryTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan s_openPause = TimeSpan.FromMilliseconds(100);
@@ -41,6 +38,9 @@ internal sealed class RedisPrimary(
 
     /// <summary>Gets or sets the task that calls wait for until the first connection is open and the topology is known.</summary>
     public Task Starting { get; set; } = Task.CompletedTask;
+
+    /// <summary>Gets or sets the time for which a failed command is retried. Tests shorten it.</summary>
+    public TimeSpan RetryTimeout { get; set; } = DefaultRetryTimeout;
 
     /// <inheritdoc cref="RedisDeployment.Clock"/>
     public TimeProvider Clock { get; init; } = TimeProvider.System;

@@ -34,7 +34,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private static readonly TimeSpan s_foreignPollInterval = TimeSpan.FromMilliseconds(100);
 
     // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to reply.
-    private static readonly TimeSpan s_replyTimeout = RedisPrimary.RetryTimeout;
+    private static readonly TimeSpan s_replyTimeout = RedisPrimary.DefaultRetryTimeout;
 
     private readonly RedisDeployment _deployment;
     private readonly LeaseScript _script;
@@ -124,7 +124,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             // The first attempt joins the queue only if the subscription already exists. A process without contention never needs one.
             var enqueue = mayWait && channel.IsListening(connection);
             // The Redis client times out after this time anyway, so a longer timeout needs no timer of its own.
-            var longest = RedisPrimary.RetryTimeout + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
+            var longest = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
             var timeout = options.Wait + s_replyTimeout;
             var reply = await AttemptAsync(waiter, enqueue, timeout < longest ? timeout : Timeout.InfiniteTimeSpan, cancellationToken)
                 .ConfigureAwait(false);

@@ -119,7 +119,8 @@ internal sealed class LeaseScript
             {
                 return await SendAsync(waiter, arguments).ConfigureAwait(false);
             }
-            catch (RedisServerException e) when (guard.IsHandingOver(e) && Stopwatch.GetElapsedTime(start) < RedisPrimary.RetryTimeout)
+            catch (RedisServerException e)
+                when (guard.IsHandingOver(e) && Stopwatch.GetElapsedTime(start) < RedisPrimary.DefaultRetryTimeout)
             {
                 await Task.Delay(s_regionRetryInterval).ConfigureAwait(false);
             }

@@ -24,8 +24,6 @@ internal sealed class ServerMonitor(
     RedisDeployment deployment, ServerReadings readings, TimeProvider clock, ILogger<ServerMonitor> logger, string? key = null)
     : BackgroundService
 {
-    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
-
     private static readonly Gauge<long> s_memory = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.memory.used", "By", "Memory used by the primary.");
 
@@ -55,9 +53,12 @@ internal sealed class ServerMonitor(
     private bool? _quorum;
     private bool _isDenied;
 
+    /// <summary>Gets or sets the time between two readings. Tests shorten it before the host starts.</summary>
+    public TimeSpan Interval { get; set; } = TimeSpan.FromSeconds(5);
+
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         // The connection already logs that Redis is unavailable.
-        => Loop.EveryAsync(s_interval, clock, () => RefreshAsync(stoppingToken),
+        => Loop.EveryAsync(Interval, clock, () => RefreshAsync(stoppingToken),
             e => logger.LogDebug(e, "Could not read the state of the servers. This will be retried."), stoppingToken, startNow: true);
 
     /// <summary>Reads the state of each primary once.</summary>

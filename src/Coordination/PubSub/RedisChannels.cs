@@ -43,7 +43,7 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
             : new ChannelSubscription<T>(() => deployment.Connection, whenMoved: null, type, handler, logger);
         try
         {
-            await subscription.BeginAsync().WaitAsync(RedisPrimary.RetryTimeout, cancellationToken).ConfigureAwait(false);
+            await subscription.BeginAsync().WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken).ConfigureAwait(false);
             return subscription;
         }
         catch (Exception e)

@@ -83,7 +83,7 @@ public abstract record RedisRateLimit
         Check(nameof(QueueTimeout), QueueTimeout, QueueTimeout > TimeSpan.Zero && QueueTimeout <= TimeSpan.FromDays(1),
             "must be above zero and at most a day");
         Check(nameof(DecisionTimeout), DecisionTimeout,
-            DecisionTimeout >= TimeSpan.FromMilliseconds(1) && DecisionTimeout <= RedisPrimary.RetryTimeout,
+            DecisionTimeout >= TimeSpan.FromMilliseconds(1) && DecisionTimeout <= RedisPrimary.DefaultRetryTimeout,
             "must be between 1 ms and 5 s");
         Check(nameof(WhenUnavailable), WhenUnavailable, Enum.IsDefined(WhenUnavailable), "must be a defined value");
         Check(nameof(LocalShare), LocalShare, LocalShare is > 0 and <= 1, "must be above 0 and at most 1");

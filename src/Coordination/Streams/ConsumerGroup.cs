@@ -30,6 +30,9 @@ internal sealed class ConsumerGroup(
 
     public GroupFailures Failures { get; } = new(options.Group, clock, logger);
 
+    /// <inheritdoc cref="GroupContext.OnSignal"/>
+    public Action<ConsumerSignal>? OnSignal { get; init; }
+
     public IEnumerable<string> Problems => Failures.Descriptions;
 
     /// <summary>
@@ -118,6 +121,7 @@ internal sealed class ConsumerGroup(
                 Limits = limits,
                 Connections = _connections,
                 Failures = Failures,
+                OnSignal = OnSignal,
                 IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),
             };
             return new GroupGate(group, open => new(open, routes, _handledTypes, new EventConfirmer(open, writer, defaults)))

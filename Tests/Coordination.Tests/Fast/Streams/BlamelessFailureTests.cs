@@ -44,7 +44,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
             await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deployed}"),
                 new() { Group = "g", Consumer = "c", MaxDeliveries = 1, DrainTimeout = TimeSpan.Zero }, WaitForEverAsync);
 
-            await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is delivered");
+            await group.ReceivedAsync(1);
             Assert.Equal(1, group.Received.Single().DeliveryCount);
         }
     }

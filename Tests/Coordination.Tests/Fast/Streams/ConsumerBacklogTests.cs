@@ -96,8 +96,9 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{overflow}"),
             new() { Group = "g", BatchSize = 1, MaxPending = 50, RetryDelay = day, MaxRetryDelay = day, MinIdle = TimeSpan.FromHours(1) },
             (_, _) => Volatile.Read(ref isDown) ? throw new TimeoutException() : Task.CompletedTask);
-        await Eventually.TrueAsync(async () => (await client.Database.StreamPendingMessagesAsync("{overflow}", "g", Events, RedisValue.Null))
-            .Count(entry => entry.DeliveryCount == 1000) == 50, "50 events have failed");
+        await group.RetryScheduledAsync(50);
+        var pending = await client.Database.StreamPendingMessagesAsync("{overflow}", "g", Events, RedisValue.Null);
+        Assert.Equal(50, pending.Count(entry => entry.DeliveryCount == 1000));
         Assert.Equal((50, 10), (group.Received.Count, (await client.Groups.DescribeAsync("{overflow}", "g"))!.Lag));
 
         Volatile.Write(ref isDown, false);

@@ -16,7 +16,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{why}"),
             new() { Group = "g" }, (_, _) => throw new InvalidOperationException("out of stock"));
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync(key), "the exception is stored");
+        await group.RetryScheduledAsync(1);
         Assert.Contains("out of stock", await client.Database.StringGetAsync(key), StringComparison.Ordinal);
     }
 
@@ -36,7 +36,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{neighbours}"),
             new() { Group = "g", Consumer = "c", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{neighbours}", "g") == 0, "no event is pending");
+        await group.AcknowledgedAsync(5);
+        Assert.Equal(0, await client.Database.PendingAsync("{neighbours}", "g"));
         Assert.Equal([0, 1, 2, 3, 4], group.Received.Numbers().Order());
         Assert.All(group.Received, m => Assert.Equal(7, m.DeliveryCount));
         Assert.False(await client.Database.KeyExistsAsync("{neighbours}:dead"));
@@ -72,13 +73,14 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await using var group = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", MaxConcurrency = 1, MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 4, "the other events are handled");
+        await group.AcknowledgedAsync(4);
+        await group.DeadLetteredAsync(1);
 
         Assert.Equal([1, 2, 3, 4], group.Received.Numbers());
         var dead = (await client.Database.StreamRangeAsync($"{key}:dead")).Single().Fields();
         Assert.Equal(bad, dead["dead_entry_id"]);
         Assert.Contains(reason, dead["dead_reason"], StringComparison.Ordinal);
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync(key, "g") == 0, "no event is pending");
+        Assert.Equal(0, await client.Database.PendingAsync(key, "g"));
     }
 
     [Fact]
@@ -88,7 +90,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await client.Database.StreamAddAsync("{required}", [new("schema_version", 1), new("text", "x")]);
         await using var group = new RunningGroup<Demanding>(client, new("{required}"),
             new() { Group = "g" });
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{required}:dead"), "the event is a dead letter");
+        await group.DeadLetteredAsync(1);
+        Assert.True(await client.Database.KeyExistsAsync("{required}:dead"));
         Assert.Empty(group.Received);
     }
 }

@@ -29,7 +29,8 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
         await using var group = new RunningGroup<NamedParts>(client, Second("{incurable}"),
             new() { Group = "g", MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{incurable}:dead"), "the event is a dead letter");
+        await group.DeadLetteredAsync(1);
+        Assert.True(await client.Database.KeyExistsAsync("{incurable}:dead"));
 
         Assert.Contains("version 1", (await client.Database.StreamRangeAsync("{incurable}:dead")).Single().Fields()["dead_reason"],
             StringComparison.Ordinal);

@@ -45,7 +45,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
         var entryId = (string)(await client.Database.StreamRangeAsync(topic.Key)).Single().Id!;
         await using var group = new RunningGroup<Everything>(client, topic, new() { Group = "g" });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
 
         var message = group.Received.Single();
         // Compares the JSON, because lists and dictionaries compare by reference.
@@ -91,7 +91,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
             "1767225600000-5");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
 
         var message = group.Received.Single();
         Assert.Equal(7, message.Value.Number);

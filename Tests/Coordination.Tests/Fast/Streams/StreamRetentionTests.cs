@@ -123,7 +123,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
 
         await client.AppendNumbersAsync("{late}", 5, 5);
 
-        await Eventually.TrueAsync(() => group.Received.Count >= 5, "the new events are handled");
+        await group.ReceivedAsync(5);
         Assert.Equal([5, 6, 7, 8, 9], group.Received.Numbers());
     }
 

@@ -26,7 +26,7 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
         // Runs twice, because a requeued event can fail again.
         for (var round = 0; round < 2; round++)
         {
-            await Eventually.TrueAsync(async () => (await letters.ListAsync("{wide}")).Items.Count == 1, "the event is a dead letter");
+            await group.DeadLetteredAsync(round + 1);
             var letter = (await letters.ListAsync("{wide}")).Items.Single();
             Assert.Equal(
                 fields.ToDictionary(f => (string)f.Name!, f => (string)f.Value!).OrderBy(f => f.Key),
@@ -35,9 +35,10 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
             Assert.NotNull(await letters.RequeueAsync("{wide}", letter.Id));
         }
 
-        await Eventually.TrueAsync(() => group.Received.Count == 3, "the event is handled");
+        await group.ReceivedAsync(3);
         Assert.All(group.Received, m => Assert.Equal(("wide-1", 7), (m.EventId, m.Value.Number)));
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{wide}", "g") == 0, "no event is pending");
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(0, await client.Database.PendingAsync("{wide}", "g"));
         Assert.Empty((await letters.ListAsync("{wide}")).Items);
     }
 

@@ -22,7 +22,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
         var topic = Numbered.Topic($"killed:{tags[0]}");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MinIdle = TimeSpan.FromSeconds(2) });
         await client.PublishAsync(topic, new Numbered(1));
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
         await using var durable = new CountingLoad(client, $"durable:{tags[0]}", writer);
         await using var plain = new CountingLoad(client, $"plain:{tags[0]}");
         await using var others = new Loads(client, writer, tags[1], tags[2]);

@@ -55,14 +55,14 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
             await Eventually.TrueAsync(async () => (await letters.ListAsync(topic.Key)).Items.Count == 1, "the event is a dead letter");
             isBroken = false;
             Assert.Equal(new(1, null), await letters.RequeueAllAsync(topic.Name));
-            await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is delivered again");
+            await group.ReceivedAsync(2);
             await Eventually.TrueAsync(async () => await client.Deployment.DatabaseOf(topic.Key).PendingAsync(topic.Key, "g") == 0,
                 "the event is handled");
             for (var number = 0; number < 150; number++)
             {
                 await client.PublishAsync(topic, new Numbered(number));
             }
-            await Eventually.TrueAsync(() => group.Received.Count == 152, "all events are handled");
+            await group.ReceivedAsync(152);
             await Eventually.TrueAsync(async () => await new StreamTrimmer(client.Deployment).TrimAsync(topic.Key, TimeSpan.Zero) > 0
                 || await client.Deployment.DatabaseOf(topic.Key).StreamLengthAsync(topic.Key) <= 100, "handled entries are trimmed");
         }

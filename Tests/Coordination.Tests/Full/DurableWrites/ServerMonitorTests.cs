@@ -15,6 +15,7 @@ public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<Se
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
         builder.Services.AddRedisCoordinationCore();
         using var host = builder.Build();
+        host.Services.GetServices<IHostedService>().OfType<ServerMonitor>().Single().Interval = TimeSpan.FromMilliseconds(200);
         await host.StartAsync();
 
         await Eventually.TrueAsync(

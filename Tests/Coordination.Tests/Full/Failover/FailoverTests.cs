@@ -18,7 +18,7 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
         var before = await client.Leases.AcquireAsync("failover:lease", new LeaseOptions { Ttl = TimeSpan.FromSeconds(60) });
         var held = await client.Leases.AcquireAsync("failover:held", new LeaseOptions { Ttl = TimeSpan.FromSeconds(60) });
         await client.AppendNumbersAsync("{failover}", 0, 100);
-        await Eventually.TrueAsync(() => group.Received.Count >= 100, "the events from before the failover are handled");
+        await group.ReceivedAsync(100);
         // Waits for both replicas, because either may be promoted. Their acknowledgements also cover all earlier writes.
         await using (var both = client.CreateWriter(new() { Replicas = 2, AcknowledgeTimeout = s_bound }))
         {

@@ -166,7 +166,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
 
         var call = primary.RunAsync<bool>(_ =>
         {
-            clock.Advance(RedisPrimary.RetryTimeout - TimeSpan.FromMilliseconds(16));
+            clock.Advance(RedisPrimary.DefaultRetryTimeout - TimeSpan.FromMilliseconds(16));
             throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "No connection.",
                 commandStatus: CommandStatus.WaitingInBacklog);
         }, repeatable: true);
@@ -215,7 +215,9 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
         await using var direct = await TestClient.ConnectAsync(own.Redis.Topology.ConnectionStringOf(own.Redis.Topology.Primary));
         using var proxy = new FaultyProxy(own.Redis.Topology.ConnectionStringOf(own.Redis.Topology.Primary));
         await using var client = await TestClient.ConnectAsync(proxy.ConnectionString);
-        await using var writer = client.CreateWriter();
+        client.Shard.RetryTimeout = TimeSpan.FromSeconds(2);
+        await using var writer = client.CreateWriter(
+            new() { RetryTimeout = client.Shard.RetryTimeout, AcknowledgeTimeout = Eventually.DefaultBound });
         var save = RedisScript.FromText("save", "return redis.call('SET', KEYS[1], 'placed')", repeatable: true);
         await writer.EvaluateAsync(save, ["loaded"], [], durability, default);
         _ = proxy.LoseReplyTo("order:1", () => direct.Database.ExecuteAsync("CONFIG", "SET", "min-replicas-to-write", 2));

@@ -8,6 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Locking;
 public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisFixture>, IAsyncLifetime
 {
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_briefRetries = TimeSpan.FromMilliseconds(300);
     // The command timeout is longer than the test's time limit, so only the lease's own timeout can end a command in time.
     private static readonly Action<ConfigurationOptions> s_patient = o => o.AsyncTimeout = 300_000;
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(2), WaitTimeout = TimeSpan.FromMinutes(5) };
@@ -37,6 +38,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
         try
         {
             // The client retries the release until it times out.
+            client.Shard.RetryTimeout = s_briefRetries;
             await held.DisposeAsync();
             Assert.False(waiting.IsCompleted);
         }
@@ -67,6 +69,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
         await Eventually.TrueAsync(async () => await Record.ExceptionAsync(() => client.Database.PingAsync()) is RedisServerException,
             "the server is busy");
 
+        client.Shard.RetryTimeout = s_briefRetries;
         await held.DisposeAsync();
         Assert.False(waiting.IsCompleted);
         await client.Database.ExecuteAsync("SCRIPT", "KILL");

@@ -105,7 +105,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
             hasTimeout ? new() { Group = "g", MaxDeliveries = 1, HandlerTimeout = s_soon } : new() { Group = "g", DrainTimeout = s_soon },
             (_, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token))))
         {
-            await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is delivered");
+            await group.ReceivedAsync(1);
         }
 
         var status = (await client.Groups.DescribeAsync(stream, "g"))!;

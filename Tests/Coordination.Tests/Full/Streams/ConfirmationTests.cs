@@ -31,7 +31,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = Events, Durability = Durability.Replica };
         await using var group = new RunningGroup<Numbered>(client, topic, options, writer: writer);
         await client.PublishAsync(topic, new Numbered(0));
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the first event is handled");
+        await group.ReceivedAsync(1);
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
         Replica.Freeze();
@@ -70,7 +70,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
 
         Replica.Thaw();
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
     }
 
     [Fact]

@@ -42,7 +42,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
             most = Math.Max(most, await client.Database.PendingFromAsync("{mixed}", "g", first));
         });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 384, "all events are handled");
+        await group.ReceivedAsync(384);
         Assert.InRange(most * Size, 1, 2 * ReadSize.MaxBytes);
     }
 }

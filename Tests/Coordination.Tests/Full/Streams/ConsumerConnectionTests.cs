@@ -39,7 +39,7 @@ public sealed class ConsumerConnectionTests
 
         await client.Database.StreamAddAsync(topic.KeyOf("1"), topic.Encode(new Numbered(11), "event-11"));
 
-        await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is handled");
+        await group.ReceivedAsync(2);
     }
 
     [Theory]
@@ -73,7 +73,7 @@ public sealed class ConsumerConnectionTests
         var hour = TimeSpan.FromHours(1);
         await using var group = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", RetryDelay = hour, MaxRetryDelay = hour, MinIdle = hour }, (_, _) => throw new TimeoutException());
-        await Eventually.TrueAsync(() => group.Received.Count == Events, "all events have failed");
+        await group.ReceivedAsync(Events);
         await client.Database.ExecuteAsync("CONFIG", "RESETSTAT");
 
         foreach (var line in (await ClientsAsync(client)).Where(line => line.Contains("{many}-g", StringComparison.Ordinal)))

@@ -18,11 +18,12 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
             (message, _) => message.DeliveryCount == 1 ? throw new InvalidOperationException("the first time")
             : Task.CompletedTask);
 
-        await Eventually.TrueAsync(() => group.Received.Count == 2, "the event is delivered again");
+        await group.ReceivedAsync(2);
 
         Assert.Equal([1, 2], group.Received.Select(m => m.DeliveryCount));
         Assert.Single(group.Received.Select(m => (m.EventId, m.EntryId, m.Value)).Distinct());
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{retried}", "g") == 0, "the event is acknowledged");
+        await group.AcknowledgedAsync(1);
+        Assert.Equal(0, await client.Database.PendingAsync("{retried}", "g"));
         Assert.False(await client.Database.KeyExistsAsync("{retried}:dead"));
     }
 
@@ -35,7 +36,8 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{poison}"),
             new() { Group = "g", RetryDelay = s_soon, MaxDeliveries = 3 }, (_, _) => throw new InvalidOperationException("always"));
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{poison}:dead"), "the event is a dead letter");
+        await group.DeadLetteredAsync(1);
+        Assert.True(await client.Database.KeyExistsAsync("{poison}:dead"));
 
         var dead = (await client.Database.StreamRangeAsync("{poison}:dead")).Single().Fields();
         Assert.Equal([1, 2, 3], group.Received.Select(m => m.DeliveryCount));
@@ -61,7 +63,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
             await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{lethal}"),
                 new() { Group = "g", Consumer = "stable", MaxDeliveries = 3, MinIdle = TimeSpan.FromHours(1),
                 DrainTimeout = TimeSpan.Zero }, StuckAsync);
-            await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is delivered");
+            await group.ReceivedAsync(1);
             Assert.Equal(life, group.Received.Single().DeliveryCount);
         }
 
@@ -85,11 +87,14 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         await client.AppendNumbersAsync("{blocked}", 1, 1);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{blocked}"),
             new() { Group = "g", MaxConcurrency = 1, RetryDelay = s_soon });
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the next entry is handled");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{blocked}", "g") == 1, "the unreadable entry stays pending");
+        await group.ReceivedAsync(1);
+        await group.AcknowledgedAsync(1);
+        await group.RetryScheduledAsync(1);
+        Assert.Equal(1, await client.Database.PendingAsync("{blocked}", "g"));
         await client.Database.KeyDeleteAsync("{blocked}:dead");
 
-        await Eventually.TrueAsync(async () => await client.Database.StreamLengthAsync("{blocked}:dead") == 1, "the event is a dead letter");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{blocked}", "g") == 0, "no event is pending");
+        await group.DeadLetteredAsync(1);
+        Assert.Equal(1, await client.Database.StreamLengthAsync("{blocked}:dead"));
+        Assert.Equal(0, await client.Database.PendingAsync("{blocked}", "g"));
     }
 }

@@ -95,7 +95,7 @@ public sealed partial class ConsumerGroupOutageTests
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{emptied}"), new() { Group = "g" });
         await client.AppendNumbersAsync("{emptied}", 1, 1);
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
 
         own.Server.Kill();
         await own.Server.StartAsync();
@@ -112,12 +112,12 @@ public sealed partial class ConsumerGroupOutageTests
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deleted}"),
             new() { Group = "g", BlockTimeout = TimeSpan.FromHours(1) });
         await client.AppendNumbersAsync("{deleted}", 1, 1);
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the event is handled");
+        await group.ReceivedAsync(1);
 
         await client.Database.KeyDeleteAsync("{deleted}");
         await client.AppendNumbersAsync("{deleted}", 2, 1);
 
-        await Eventually.TrueAsync(() => group.Received.Count == 2, "the consumers handle new events");
+        await group.ReceivedAsync(2);
     }
 
     [Fact]

@@ -48,12 +48,12 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             new() { Group = "g", Consumer = "first", RetryDelay = TimeSpan.FromHours(1), MaxRetryDelay = TimeSpan.FromHours(1) }, (_, _)
             => throw new InvalidOperationException("no")))
         {
-            await Eventually.TrueAsync(() => first.Received.Count == 3, "the events have failed");
+            await first.ReceivedAsync(3);
         }
         await using var successor = new RunningGroup<Numbered>(client, Numbered.Topic("{orphaned}"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromMilliseconds(300) });
 
-        await Eventually.TrueAsync(() => successor.Received.Count == 3, "the successor handles the events");
+        await successor.ReceivedAsync(3);
         Assert.All(successor.Received, m => Assert.Equal(2, m.DeliveryCount));
     }
 
@@ -120,7 +120,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             async () => (await client.Database.StreamConsumerInfoAsync("{names}", "g")).Select(c => c.Name).SequenceEqual(["living"]),
             "the dead consumers are removed");
 
-        await Eventually.TrueAsync(() => group.Received.Count == 5, "all events are handled");
+        await group.ReceivedAsync(5);
         Assert.Equal(Enumerable.Range(0, 5), group.Received.Numbers());
     }
 
@@ -135,7 +135,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
             });
-        await Eventually.TrueAsync(() => busy.Received.Count == 1, "the busy consumer handles an event");
+        await busy.ReceivedAsync(1);
         await client.Database.ExecuteAsync("XGROUP", "CREATECONSUMER", "{kept-name}", "g", "idle");
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{kept-name}"),
             new() { Group = "g", Consumer = "other", MinIdle = TimeSpan.FromMilliseconds(300),
@@ -156,7 +156,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         var never = new TaskCompletionSource();
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{deaf}"),
             new() { Group = "g", DrainTimeout = TimeSpan.FromMilliseconds(100) }, (_, _) => never.Task);
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler is running");
+        await group.ReceivedAsync(1);
 
         await group.StopAsync();
 
@@ -184,7 +184,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         // returned.
         await using var next = new RunningGroup<Numbered>(client, Numbered.Topic("{given-back}"),
             new() { Group = "g", Consumer = "next", MinIdle = TimeSpan.FromSeconds(15) });
-        await Eventually.TrueAsync(() => next.Received.Count >= 29, "the next instance handles the other events");
+        await next.ReceivedAsync(29);
         Assert.All(next.Received.Where(m => m.Value.Number > 0), m => Assert.Equal(1, m.DeliveryCount));
     }
 
@@ -214,7 +214,9 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
             new() { Group = "g", Consumer = "c", RetryDelay = TimeSpan.FromSeconds(6) },
             (message, _) => message.Value.Number == 0 ? throw new InvalidOperationException("no") : Task.CompletedTask);
         await Eventually.TrueAsync(() => measured.Sum("redis.stream.handled", "failed") == 1 && group.Received.Count == 2, "the event has failed");
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{dropped}", "g") == 1, "the event is waiting for its retry");
+        await group.AcknowledgedAsync(1);
+        await group.RetryScheduledAsync(1);
+        Assert.Equal(1, await client.Database.PendingAsync("{dropped}", "g"));
 
         await client.Database.ExecuteAsync("XGROUP", "DELCONSUMER", "{dropped}", "g", "c");
 

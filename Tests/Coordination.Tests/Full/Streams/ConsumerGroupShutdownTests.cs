@@ -33,7 +33,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         var topic = Numbered.Topic("{unseen}");
         await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", Consumer = "c", BlockTimeout = s_block });
         await client.PublishAsync(topic, new Numbered(0));
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer is reading");
+        await group.ReceivedAsync(1);
         // Assigns an entry to the consumer, which does not receive it.
         await client.Database.ScriptEvaluateAsync(
             "redis.call('XADD', KEYS[1], '*', 'a', 'b') redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', KEYS[1], '>')", [topic.Key]);
@@ -73,7 +73,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
         Assert.Equal(read - 1, await client.Database.PendingAsync("{draining}", "g"));
         await using var next = new RunningGroup<Numbered>(client, topic,
             new() { Group = "g", Consumer = "next", MinIdle = TimeSpan.FromMilliseconds(300) });
-        await Eventually.TrueAsync(() => next.Received.Count >= 24, "the next instance handles the other events");
+        await next.ReceivedAsync(24);
         Assert.Equal(Enumerable.Range(1, 24), next.Received.Numbers());
     }
 
@@ -87,7 +87,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
             });
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler is running");
+        await group.ReceivedAsync(1);
 
         await group.StopAsync();
         await group.Completion.WaitAsync(s_bound);

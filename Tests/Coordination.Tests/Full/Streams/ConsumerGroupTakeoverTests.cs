@@ -20,7 +20,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
 
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{killed}"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromSeconds(1) });
-        await Eventually.TrueAsync(() => group.Received.Count >= 20, "the successor handles the events");
+        await group.ReceivedAsync(20);
         Assert.Equal(Enumerable.Range(0, 20), group.Received.Numbers());
         Assert.All(group.Received, m => Assert.Equal(2, m.DeliveryCount));
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{killed}", "g") == 0, "no event is pending");
@@ -37,7 +37,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
             {
                 await Task.Delay(Timeout.Infinite, cancellationToken);
             });
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler is running");
+        await group.ReceivedAsync(1);
 
         var idle = 0L;
         await Eventually.TrueAsync(async () =>
@@ -65,7 +65,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{head}"),
             new() { Group = "g", Consumer = "successor", MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the successor has started, and handles the unread event");
+        await group.ReceivedAsync(1);
 
         // Advances the clock to the next search for dead consumers' events.
         clock.Advance(TimeSpan.FromMinutes(20));
@@ -109,7 +109,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{resumed}"),
             new() { Group = "g", Consumer = "stable", MinIdle = TimeSpan.FromHours(1) });
 
-        await Eventually.TrueAsync(() => group.Received.Count >= 340, "the consumer handles its pending events and the new ones");
+        await group.ReceivedAsync(340);
 
         Assert.Equal([.. Enumerable.Range(0, 320), .. Enumerable.Range(330, 20)], group.Received.Numbers());
         Assert.All(group.Received, m => Assert.Equal(m.Value.Number < 320 ? 2 : 1, m.DeliveryCount));

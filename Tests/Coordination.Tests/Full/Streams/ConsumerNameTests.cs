@@ -14,14 +14,14 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await client.AppendNumbersAsync("{own-names}", 0, 20);
         await using var one = new RunningGroup<Numbered>(client, Numbered.Topic("{own-names}"), options, HandleAsync);
-        await Eventually.TrueAsync(() => one.Received.Count == 20, "the first instance is handling all events");
+        await one.ReceivedAsync(20);
 
         // At startup, a consumer continues with the pending events that belong to its name. Without unique names, this consumer would take
         // the first consumer's events.
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{own-names}"), options, HandleAsync);
         // Appends more events than the first instance can read ahead.
         await client.AppendNumbersAsync("{own-names}", 20, 20);
-        await Eventually.TrueAsync(() => other.Received.Count > 0, "the second instance has started");
+        await other.ReceivedAsync(1);
         gate.SetResult();
 
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{own-names}", "g") == 0, "no event is pending");

@@ -34,7 +34,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
         await client.Database.ReadWithoutAcknowledgingAsync(topic.Key, "witness", "crashed", 3);
         await using var late = Run("g");
         await using var witness = Run("witness");
-        await Eventually.TrueAsync(() => witness.Received.Count >= 10, "another group has read and taken over the same events");
+        await witness.ReceivedAsync(10);
         Assert.Equal(before, one.Received.Count + other.Received.Count + late.Received.Count);
         Assert.True(await client.Groups.DescribeAsync(topic.Name, "g") is { IsPaused: true, Lag: 6, Pending: 4 });
 

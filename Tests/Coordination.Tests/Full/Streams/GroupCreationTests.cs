@@ -23,7 +23,7 @@ public sealed class GroupCreationTests
         {
             await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{full}"),
                 new() { Group = "g", BatchSize = 1, MaxConcurrency = 1 });
-            await Eventually.TrueAsync(() => group.Received.Count > 0, "the consumer handles events");
+            await group.ReceivedAsync(1);
             if (start == 1)
             {
                 await KillReadersAsync(client, "{full}-g");
@@ -65,7 +65,7 @@ public sealed class GroupCreationTests
 
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{permitted}"), new() { Group = "g" });
 
-        await Eventually.TrueAsync(() => group.Received.Count == 200, "the group has read and acknowledged all events");
+        await group.ReceivedAsync(200);
     }
 
     private static async Task PrepareAsync(TestClient client, string stream)

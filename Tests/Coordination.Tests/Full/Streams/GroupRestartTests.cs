@@ -51,11 +51,11 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
         var (topic, late) = (Numbered.Topic("{late}"), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
         await client.PublishAsync(topic, new Numbered(1));
         await using var old = new RunningGroup<Numbered>(client, topic, new() { Group = "g", DrainTimeout = TimeSpan.FromMinutes(5) }, (_, _) => late.Task);
-        await Eventually.TrueAsync(() => old.Received.Count == 1, "the old epoch has the event");
+        await old.ReceivedAsync(1);
         await client.Groups.RestartAsync(topic.Name, "g", StartPosition.Beginning);
         var failing = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         await using var next = new RunningGroup<Numbered>(client, topic, new() { Group = "g" }, (_, _) => failing.Task);
-        await Eventually.TrueAsync(() => next.Received.Count == 1, "the new epoch has the event");
+        await next.ReceivedAsync(1);
 
         await old.StopAsync();
         late.SetResult();

@@ -89,14 +89,14 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
             }
         });
         await client.PublishAsync(topic, [new Numbered(3), new Numbered(13), new Numbered(23)]);
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the handler has received the first event");
+        await group.ReceivedAsync(1);
 
         var key = StreamKeys.PartitionLockOf("robbed", "g", topic.Partitions!.TagOf("3"));
         await client.Database.StringSetAsync(key, "somebody-else:1", TimeSpan.FromSeconds(4));
 
         await cancelled.Task.WaitAsync(Eventually.DefaultBound);
         Assert.Single(group.Received);
-        await Eventually.TrueAsync(() => group.Received.Count == 4, "the consumer owns the partition again and handles the entry");
+        await group.ReceivedAsync(4);
         Assert.Equal([3, 3, 13, 23], group.Received.Select(m => m.Value.Number));
         await Eventually.TrueAsync(async () => await client.PendingAsync(topic) == 0, "no event is pending");
     }
@@ -158,7 +158,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         options.MinIdle = TimeSpan.FromMinutes(10);
         await using var group = new RunningGroup<Numbered>(client, topic, options);
 
-        await Eventually.TrueAsync(() => group.Received.Count == 300, "all events are handled");
+        await group.ReceivedAsync(300);
         Assert.Equal(Enumerable.Range(0, 300).Select(n => (10 * n) + 5), group.Received.Select(m => m.Value.Number));
         Assert.Equal(150, group.Received.Count(m => m.DeliveryCount == 2));
     }
@@ -206,7 +206,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         (options.Consumer, options.MinIdle) = ("owner", TimeSpan.FromMinutes(10));
         await using var group = new RunningGroup<Numbered>(client, topic, options);
         await client.PublishAsync(topic, new Numbered(5));
-        await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer reads the partition");
+        await group.ReceivedAsync(1);
 
         // The consumer sent this read and then closed the connection, so it never receives the reply.
         var late = client.Database.CreateTransaction();
@@ -232,7 +232,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
             await gate.Task;
         });
         await client.PublishAsync(topic, [new Numbered(4), new Numbered(14), new Numbered(24)]);
-        await Eventually.TrueAsync(() => old.Received.Count == 1, "the handler has received the first event");
+        await old.ReceivedAsync(1);
         await using var next = new RunningGroup<Numbered>(client, topic, Options());
         await old.StopAsync();
         var name = StreamKeys.MembersOf("hand-over", "g");
@@ -244,7 +244,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
 
         gate.SetResult();
 
-        await Eventually.TrueAsync(() => next.Received.Count == 2, "the new owner continues after the last handled event");
+        await next.ReceivedAsync(2);
         Assert.Equal([14, 24], next.Received.Select(m => m.Value.Number));
         await old.DisposeAsync();
         Assert.Equal([4], old.Received.Select(m => m.Value.Number));

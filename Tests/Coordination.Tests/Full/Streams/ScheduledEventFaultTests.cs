@@ -26,7 +26,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
 
         await using var survivor = new RunningGroup<Numbered>(client, topic, new() { Group = "survivor" });
 
-        await Eventually.TrueAsync(() => survivor.Received.Count >= 250, "all events arrive");
+        await survivor.ReceivedAsync(250);
         Assert.Equal(Enumerable.Range(0, 250), survivor.Received.Numbers());
         Assert.Equal(250, await client.Database.StreamLengthAsync(topic.Key));
     }
@@ -44,7 +44,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
         for (var number = 1; number <= 5; number++)
         {
             await client.EventsOf(topic).ScheduleAsync(new Numbered(number), TimeSpan.Zero, $"event-{number}");
-            await Eventually.TrueAsync(() => group.Received.Count == number, $"event {number} arrives");
+            await group.ReceivedAsync(number);
         }
 
         // Retries, because the last message can cause an extra poll.

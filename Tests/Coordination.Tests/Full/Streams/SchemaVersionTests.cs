@@ -12,8 +12,8 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
         await using var older = new RunningGroup<Named>(client, First("{rolling}"),
             new() { Group = "g", MaxDeliveries = 1, MinIdle = TimeSpan.FromSeconds(3) });
         await client.PublishAsync(Second("{rolling}"), Enumerable.Range(0, 20).Select(n => new NamedParts("Alan", $"{n}")));
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{rolling}", "g") == 20,
-            "the older instance has read the events");
+        await older.PostponedAsync(20);
+        Assert.Equal(20, await client.Database.PendingAsync("{rolling}", "g"));
         Assert.Empty(older.Received);
 
         await using var newer = new RunningGroup<NamedParts>(client, Second("{rolling}"),
@@ -34,9 +34,11 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
         await client.PublishAsync(Second("{unknown}"), new NamedParts("Alan", "Turing"));
         await using var older = new RunningGroup<Named>(client, First("{unknown}"),
             new() { Group = "g", MinIdle = TimeSpan.FromSeconds(1), NewerVersionsWait = TimeSpan.FromSeconds(5) });
-        await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{unknown}", "g") == 1, "the event is postponed");
+        await older.PostponedAsync(1);
+        Assert.Equal(1, await client.Database.PendingAsync("{unknown}", "g"));
 
-        await Eventually.TrueAsync(() => client.Database.KeyExistsAsync("{unknown}:dead"), "the event is a dead letter");
+        await older.DeadLetteredAsync(1);
+        Assert.True(await client.Database.KeyExistsAsync("{unknown}:dead"));
 
         var letter = (await client.Database.StreamRangeAsync("{unknown}:dead")).Single();
         Assert.Contains("unknown schema version '2'", letter.Fields()["dead_reason"], StringComparison.Ordinal);

@@ -55,7 +55,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
         await using (var group = new RunningGroup<Numbered>(client, Numbered.Topic("{abandoned}"), new() { Group = "g" }))
         {
             await client.AppendNumbersAsync("{abandoned}", 0, 1);
-            await Eventually.TrueAsync(() => group.Received.Count == 1, "the consumer handles events");
+            await group.ReceivedAsync(1);
         }
         Assert.Null(metrics.Last("redis.stream.lag"));
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);

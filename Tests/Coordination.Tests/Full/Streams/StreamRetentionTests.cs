@@ -27,7 +27,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
             removed += await trimmer.TrimAsync("{busy-trim}", TimeSpan.Zero);
         }
 
-        await Eventually.TrueAsync(() => two.Received.Count == 2000, "one group has handled all events");
+        await two.ReceivedAsync(2000);
         await Eventually.TrueAsync(async () => (await client.Database.StreamGroupInfoAsync("{busy-trim}"))
             .All(g => g.PendingMessageCount == 0), "no event is pending");
         removed += await trimmer.TrimAsync("{busy-trim}", TimeSpan.Zero);

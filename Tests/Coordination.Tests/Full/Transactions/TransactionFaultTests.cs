@@ -129,6 +129,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         await using var host = await StartAsync(proxy.ConnectionString);
         await using var other = await StartAsync(redis.ConnectionString);
         await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
+        host.Get<RedisDeployment>().Primaries[0].RetryTimeout = TimeSpan.FromMilliseconds(300);
         _ = proxy.LoseReplyTo("schema_version", () => Task.Run(proxy.Dispose));
 
         await Assert.ThrowsAsync<RedisOutcomeUnknownException>(() => host.Store.TransactAsync(tx => CreditAsync(tx, "a")));

@@ -14,7 +14,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
         var before = await redis.Redis.CurrentPrimaryAsync();
         redis.Redis[before].Freeze();
 
-        await using var connection = await client.Shard.OpenDedicatedAsync("test", TimeSpan.FromSeconds(1), RedisPrimary.RetryTimeout,
+        await using var connection = await client.Shard.OpenDedicatedAsync("test", TimeSpan.FromSeconds(1), RedisPrimary.DefaultRetryTimeout,
             default)
             .WaitAsync(s_bound);
 

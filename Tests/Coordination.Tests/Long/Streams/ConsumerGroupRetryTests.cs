@@ -24,7 +24,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
                 failed = Stopwatch.GetTimestamp();
                 throw new InvalidOperationException("once");
             });
-        await Eventually.TrueAsync(() => failing.Received.Count == 1, "the event has failed");
+        await failing.ReceivedAsync(1);
         await using var other = new RunningGroup<Numbered>(client, Numbered.Topic("{patient}"),
             new() { Group = "g", Consumer = "other", MinIdle = minIdle });
 

@@ -20,7 +20,8 @@ public abstract class ConnectionTestBase
     private protected static Task<IHost> StartAsync(params IEnumerable<(string Key, string? Value)> configuration)
         => StartAsync("redis", configuration);
 
-    private protected static async Task<IHost> StartAsync(string connectionName, params IEnumerable<(string Key, string? Value)> configuration)
+    private protected static async Task<IHost> StartAsync(
+        string connectionName, params IEnumerable<(string Key, string? Value)> configuration)
     {
         var builder = Builder(configuration);
         builder.AddRedisCoordination(connectionName);

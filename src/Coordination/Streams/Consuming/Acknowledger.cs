@@ -49,6 +49,10 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                     await Task.Delay(s_retryPause, group.Clock, giveUp).ConfigureAwait(false);
                 }
                 inFlight.Remove(batch);
+                for (var i = 0; i < batch.Count; i++)
+                {
+                    group.Signal(ConsumerSignal.Acknowledged);
+                }
                 batch.Clear();
             }
         }

@@ -96,6 +96,7 @@ internal sealed class Dispatcher(
                 return Next(entry);
             case EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred:
                 retries.Add(entry, outcome);
+                group.Signal(ConsumerSignal.RetryScheduled);
                 return null;
             case EntryOutcome.Cancelled:
                 // The consumer is stopping. It then releases the entry, so that this delivery does not count.
@@ -103,9 +104,17 @@ internal sealed class Dispatcher(
                 return null;
             default:
                 inFlight.Remove(entry);
+                group.Signal(SignalOf(outcome));
                 return Next(entry);
         }
     }
+
+    private static ConsumerSignal SignalOf(EntryOutcome outcome) => outcome switch
+    {
+        EntryOutcome.DeadLettered => ConsumerSignal.DeadLettered,
+        EntryOutcome.Postponed => ConsumerSignal.Postponed,
+        _ => ConsumerSignal.Acknowledged,
+    };
 
     private bool IsItsTurn(InFlightEntry entry)
     {

@@ -42,7 +42,7 @@ internal sealed class GroupConnections(string name)
             }
             // Close the old connection first, because the server may be at its limit of connections.
             await (current?.DisposeAsync().AsTask() ?? Task.CompletedTask).ConfigureAwait(false);
-            return _open[primary] = await primary.OpenDedicatedAsync(name, s_maxReplyTime, RedisPrimary.RetryTimeout, cancellationToken)
+            return _open[primary] = await primary.OpenDedicatedAsync(name, s_maxReplyTime, primary.RetryTimeout, cancellationToken)
                 .ConfigureAwait(false);
         }
         finally

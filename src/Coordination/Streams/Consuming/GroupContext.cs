@@ -39,6 +39,9 @@ internal sealed record GroupContext(
     /// <summary>Gets whether events with the same key are handled in order.</summary>
     public bool IsOrdered { get; init; }
 
+    /// <summary>Gets the callback with which a test observes the consumer; null outside tests.</summary>
+    public Action<ConsumerSignal>? OnSignal { get; init; }
+
     public GroupConnections Connections { get; init; } = new($"{Part.Stream}-{Options.Group}-commands");
 
     public GroupFailures Failures { get; init; } = new(Options.Group, Clock, Logger);
@@ -85,6 +88,8 @@ internal sealed record GroupContext(
         => Connections.GetAsync(Primary, mustBeNew: false, cancellationToken);
 
     public void Report(string work, Exception failure, LogLevel? level = null) => Failures.Report(Part, work, failure, level);
+
+    public void Signal(ConsumerSignal signal) => OnSignal?.Invoke(signal);
 
     public void Clear(string work) => Failures.Clear(Part, work);
 

@@ -44,7 +44,7 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
     private static RateLimiter Create(IRateLimiters limiters, ConsumerGroupOptions options, RedisRateLimit limit) => limiters.Create(
         limit with
         {
-            QueueLimit = options.MaxConcurrency, QueueTimeout = TimeSpan.FromDays(1), DecisionTimeout = RedisPrimary.RetryTimeout,
+            QueueLimit = options.MaxConcurrency, QueueTimeout = TimeSpan.FromDays(1), DecisionTimeout = RedisPrimary.DefaultRetryTimeout,
             WhenUnavailable = UnavailableBehavior.Refuse, EvenIfFull = true,
         }, options.Group);
 

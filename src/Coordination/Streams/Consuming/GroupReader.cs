@@ -61,7 +61,7 @@ internal sealed class GroupReader(
     private async Task ReadStreamAsync(CancellationToken stopping)
     {
         var connection = await group.Primary.OpenDedicatedAsync(
-            $"{group.Stream}-{group.Options.Group}", group.Options.BlockTimeout, RedisPrimary.RetryTimeout, stopping).ConfigureAwait(false);
+            $"{group.Stream}-{group.Options.Group}", group.Options.BlockTimeout, group.Primary.RetryTimeout, stopping).ConfigureAwait(false);
         // Closing the connection also ends a blocked read. Many services do not allow CLIENT UNBLOCK.
         await using var connectionScope = connection.ConfigureAwait(false);
         // This connection is opened after the reader's connection. If the server was replaced in the meantime, the reader's connection is
