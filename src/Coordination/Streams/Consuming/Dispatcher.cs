@@ -96,6 +96,7 @@ internal sealed class Dispatcher(
                 return Next(entry);
             case EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred:
                 retries.Add(entry, outcome);
+                group.Signal(ConsumerSignal.RetryScheduled);
                 return null;
             case EntryOutcome.Cancelled:
                 // The consumer is stopping. It then releases the entry, so that this delivery does not count.
@@ -103,6 +104,7 @@ internal sealed class Dispatcher(
                 return null;
             default:
                 inFlight.Remove(entry);
+                group.Signal(outcome == EntryOutcome.DeadLettered ? ConsumerSignal.DeadLettered : ConsumerSignal.Postponed);
                 return Next(entry);
         }
     }

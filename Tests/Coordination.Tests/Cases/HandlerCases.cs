@@ -1,0 +1,225 @@
+using System.Collections.Concurrent;
+using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Coordination.Tests.Cases;
+
+/// <summary>Tests event handlers and their transactions on every topology.</summary>
+public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
+{
+    [Fact]
+    public async Task Each_delivery_has_its_own_scope_and_its_headers()
+    {
+        ConcurrentBag<(Handler Handler, EventContext Context)> seen = [];
+        await using var host = await StartAsync(new Script((handler, _, context) =>
+        {
+            seen.Add((handler, context));
+            return Task.CompletedTask;
+        }));
+
+        await host.Store.WriteAsync(tx => Enumerable.Range(0, 8).ToList().ForEach(
+            i => tx.Publish(new Credited("a"), new Dictionary<string, string> { ["tenant"] = $"{i}" })));
+
+        await UntilHandledAsync(host, () => seen.Count == 8);
+        Assert.Equal(8, seen.Select(delivery => delivery.Handler).Distinct().Count(handler => handler.IsDisposed));
+        Assert.Equal("01234567", string.Concat(seen.Select(delivery => delivery.Context.Headers["tenant"]).Order()));
+    }
+
+    [Fact]
+    public async Task Named_writes_and_the_final_commit_take_effect_once_in_any_partition()
+    {
+        ConcurrentQueue<bool> commits = [];
+        await using var host = await StartAsync(new Script(async (_, _, context) =>
+        {
+            await context.OnceAsync("first", tx => tx.CreditAsync("a", 1));
+            FailIn(1);
+            await context.OnceAsync("second", tx => tx.CreditAsync("a", 10));
+            await context.OnceAsync("audit", tx => tx.Publish(new Audited("in another partition")));
+            FailIn(2);
+            commits.Enqueue(await context.CommitAsync(tx => tx.CreditAsync("b", 100)));
+
+            void FailIn(int delivery) => ArgumentOutOfRangeException.ThrowIfEqual(context.DeliveryCount, delivery);
+        }), new Partitions("accounts", 4));
+
+        await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
+        await Eventually.TrueAsync(() => commits.Count == 1, "the third delivery succeeds");
+        await host.Events.PublishAsync(new Credited("a"), new PublishOptions { EventId = "once" });
+        await Eventually.TrueAsync(
+            async () => await host.Get<IConsumerGroups>().ListAsync() is [{ Lag: 0, Pending: 0 }, ..], "the duplicate is acknowledged");
+
+        Assert.Equal([true], commits);
+        Assert.Equal((11, 100), (await host.Store.BalanceAsync("a"), await host.Store.BalanceAsync("b")));
+        Assert.Equal(1, await host.Database.StreamLengthAsync($"events:{_name}-audited:{{default}}"));
+    }
+
+    [Fact]
+    public async Task Mistakes_that_compile_lose_no_change()
+    {
+        await using var host = await StartAsync(new Script((_, _, _) => Task.CompletedTask));
+
+        await host.Store.WriteAsync(async tx => await tx.CreditAsync("a", 1));
+
+        Assert.Equal(1, await host.Store.BalanceAsync("a"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => host.Store.TransactAsync(_ => host.Store.GetAsync<Account>("a")));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => host.Events.ScheduleAsync(new Credited("a"), Timeout.InfiniteTimeSpan));
+    }
+
+    [Fact]
+    public async Task Give_up_handler_takes_effect_once_before_the_event_becomes_a_dead_letter()
+    {
+        var (deliveries, giveUps) = (0, 0);
+        await using var host = await StartAsync(new Script((_, _, _) => throw new FormatException($"delivery {++deliveries}"))
+        {
+            GiveUp = async context =>
+            {
+                await context.OnceAsync("refund", tx => tx.CreditAsync("refund"));
+                ArgumentOutOfRangeException.ThrowIfLessThan(++giveUps, 3);
+            },
+        });
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        var letter = Assert.Single(await DeadLettersAsync(host));
+        Assert.Equal((5, 3, 5, 1), (deliveries, giveUps, letter.Deliveries, await host.Store.BalanceAsync("refund")));
+        Assert.EndsWith("delivery 5", letter.Reason, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Give_up_handler_that_always_fails_does_not_keep_the_event_for_ever()
+    {
+        await using var host = await StartAsync(new Script((_, _, _) => throw new PermanentFailureException("no seat"))
+        {
+            GiveUp = _ => throw new FormatException("no refund"),
+        });
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        Assert.Matches("no seat.*no refund", Assert.Single(await DeadLettersAsync(host)).Reason);
+    }
+
+    [Fact]
+    public async Task Host_with_wrong_registrations_does_not_start()
+    {
+        var script = new Script((_, _, _) => Task.CompletedTask);
+        await (await StartAsync(script)).DisposeAsync();
+
+        await Assert.ThrowsAsync<PartitionException>(() => StartAsync(script, new Partitions("accounts", 2)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(script, more: app => app.AddHandler<Credited, Handler>("g")));
+    }
+
+    [Fact]
+    public async Task Each_group_commits_once_and_remembers_it_for_its_deduplication_period()
+    {
+        var script = new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a")));
+        await using var host = await StartAsync(script,
+            more: app => app.AddHandler<Credited, Handler>($"g:{_name}", group => group.DeduplicationPeriod = TimeSpan.FromHours(2)));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(async () => await host.Store.BalanceAsync("a") == 2, "each group has its effect");
+        var key = (string)(await host.Get<RedisDeployment>().DatabaseOf(Stream).ExecuteAsync("KEYS", $"handled:*:g%3A{_name}:*"))[0]!;
+        await Eventually.TrueAsync(async () => await host.Database.KeyTimeToLiveAsync(key) is not null, "the event is acknowledged");
+        Assert.InRange((await host.Database.KeyTimeToLiveAsync(key))!.Value.TotalMinutes, 110, 120);
+    }
+
+    [Fact]
+    public async Task Commit_that_Redis_refuses_acknowledges_and_publishes_nothing_and_is_retried()
+    {
+        await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(async tx =>
+        {
+            tx.Publish(new Audited($"{await tx.CreditAsync("a")}"));
+            tx.AddToIndex<Account>("all", "a");
+        })), more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.MaxDeliveries = 1000));
+        var (index, audits) = ($"index:{_name}:{{default}}:all", $"events:{_name}-audited:{{default}}");
+        await host.Database.StringSetAsync(index, "not an index");
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Get<Script>().Returns >= 3, "the event is retried");
+        Assert.Equal((1, 0), (await host.Database.PendingAsync(Stream, "g"), await host.Database.StreamLengthAsync(audits)));
+        await host.Database.KeyDeleteAsync(index);
+        await UntilHandledAsync(host, () => true);
+        Assert.Equal((1, 1), (await host.Store.BalanceAsync("a"), await host.Database.StreamLengthAsync(audits)));
+    }
+
+    [Fact]
+    public async Task Follow_up_event_with_other_partitions_fails_before_any_write()
+    {
+        await using (var other = await TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name)
+            .ConfigureEvent<Audited>(events => (events.Partitions, events.PartitionKey) = (new("notes", 2), audited => audited.Note))))
+        {
+            await other.Events.PublishAsync(new Audited("first"));
+        }
+        await using var host = await StartAsync(new Script(
+            (_, _, context) => context.CommitAsync(async tx => tx.Publish(new Audited($"{await tx.CreditAsync("a", 100)}")))));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync($"{Stream}:dead"), "the event becomes a dead letter");
+        Assert.Contains(nameof(PartitionException), Assert.Single(await DeadLettersAsync(host)).Reason, StringComparison.Ordinal);
+        Assert.Null(await host.Store.GetAsync<Account>("a"));
+    }
+
+    [Fact]
+    public async Task Handled_event_is_deleted_also_if_its_handler_is_one_transaction()
+    {
+        await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a"))),
+            more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.DeleteHandled = true));
+
+        await host.Events.PublishAsync(new Credited("a"));
+
+        await Eventually.TrueAsync(async () => await host.Database.StreamLengthAsync(Stream) == 0, "the event is deleted");
+        Assert.Equal(1, await host.Store.BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(6)]
+    public async Task Poison_events_become_dead_letters_and_can_be_requeued(int? partitions)
+    {
+        const int Events = 12;
+        var isPoison = true;
+        await using var host = await StartAsync(
+            new Script((_, credited, context) => Volatile.Read(ref isPoison) ? throw new PermanentFailureException("poison")
+                : context.CommitAsync(tx => tx.CreditAsync(credited.AccountId))),
+            partitions is { } count ? new Partitions("accounts", count) : null);
+        var (letters, stream) = (host.Get<IDeadLetters>(), $"events:{_name}");
+        var ids = Enumerable.Range(0, Events).Select(n => $"{n}").ToList();
+
+        await Task.WhenAll(ids.Select(id => host.Events.PublishAsync(new Credited(id))));
+
+        await Eventually.TrueAsync(
+            async () => await host.Get<IConsumerGroups>().ListAsync() is [{ Group: "g", DeadLetters: Events, Pending: 0 }],
+            "all events are dead letters");
+        var listed = await DeadLettersAsync(host);
+        Assert.Equal(ids.Order(), listed.Select(letter => letter.Fields["accountId"]).Order());
+        Assert.Equal(listed[^1].Fields, (await letters.FindAsync(listed[^1].Stream, listed[^1].Id))!.Fields);
+
+        Volatile.Write(ref isPoison, false);
+        Assert.NotNull(await letters.RequeueAsync(stream, listed[^1].Id));
+        var first = await letters.RequeueAllAsync(stream, count: 5);
+        Assert.Equal(new(Events - 6, null), await letters.RequeueAllAsync(stream, cursor: first.Next));
+
+        await Eventually.HoldsAsync(
+            async () => Assert.All(await Task.WhenAll(ids.Select(host.Store.BalanceAsync)), balance => Assert.Equal(1, balance)),
+            "each event has its effect");
+        Assert.Empty(await DeadLettersAsync(host));
+    }
+
+    /// <summary>Returns all dead letters, which it reads in several pages.</summary>
+    private async Task<List<DeadLetter>> DeadLettersAsync(TestHost host)
+    {
+        List<DeadLetter> all = [];
+        string? cursor = null;
+        do
+        {
+            var page = await host.Get<IDeadLetters>().ListAsync($"events:{_name}", cursor: cursor, count: 5);
+            all.AddRange(page.Items);
+            cursor = page.Next;
+        }
+        while (cursor is not null);
+        return all;
+    }
+}
