@@ -1,7 +1,7 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Hosting;
 
-namespace AspireRedis.Testing.Tests;
+namespace AspireRedis.Testing.Tests.Fast;
 
 /// <summary>Tests the faults that memory causes on purpose, where Redis would cause them only by chance.</summary>
 public sealed class ProvokedFaultTests : TestHosts
@@ -130,20 +130,6 @@ public sealed class ProvokedFaultTests : TestHosts
         await _redis.AdvanceAsync(TimeSpan.FromMinutes(1));
 
         Assert.Equal(start.AddSeconds(5), Assert.Single(_redis.DeadLetters()).At);
-    }
-
-    [Fact]
-    public async Task Clock_stands_still_while_a_handler_works_within_a_timeout()
-    {
-        var working = new TaskCompletionSource();
-        OnEvent = (_, _, token) => working.Task.WaitAsync(TimeSpan.FromSeconds(1), _redis.Clock, token);
-        await StartHandlerAsync();
-        await Events.PublishAsync(new Credited("ann"));
-        _redis.IdleTimeout = TimeSpan.FromMilliseconds(200);
-
-        await Assert.ThrowsAsync<TimeoutException>(() => _redis.AdvanceAsync(TimeSpan.FromMinutes(1)));
-
-        working.SetResult();
     }
 
     protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);

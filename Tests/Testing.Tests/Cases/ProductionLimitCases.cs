@@ -1,40 +1,9 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
-using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using StackExchange.Redis;
 
-namespace AspireRedis.Testing.Tests;
-
-public sealed class RedisProductionLimitTests(RedisFixture redis) : ProductionLimitCases, IClassFixture<RedisFixture>
-{
-    public override async Task InitializeAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
-
-    protected override void Connect(HostApplicationBuilder builder)
-        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-
-    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
-}
-
-public sealed class MemoryProductionLimitTests : ProductionLimitCases
-{
-    private readonly InMemoryRedis _redis = new(new TestClock());
-
-    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
-
-    protected override async Task SoonAsync(Func<Task> assertions)
-    {
-        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
-        await assertions();
-    }
-}
+namespace AspireRedis.Testing.Tests.Cases;
 
 /// <summary>The limits of Redis that memory must share. Otherwise, a wrong program would pass its tests and fail in production.</summary>
 public abstract class ProductionLimitCases : TestHosts

@@ -2,7 +2,7 @@ using AspireRedis.Coordination;
 using AspireRedis.ServiceDefaults;
 using StackExchange.Redis;
 
-namespace AspireRedis.Shop.Tests;
+namespace AspireRedis.Shop.Tests.Fast;
 
 /// <summary>Tests which exceptions become status 503, and what the caller learns about its change.</summary>
 public sealed class UnavailabilityTests

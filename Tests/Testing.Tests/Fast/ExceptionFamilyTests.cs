@@ -4,7 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
-namespace AspireRedis.Testing.Tests;
+namespace AspireRedis.Testing.Tests.Fast;
 
 /// <summary>Tests what the library's exceptions report, and how handlers and jobs react to them.</summary>
 public sealed partial class ExceptionFamilyTests : TestHosts
