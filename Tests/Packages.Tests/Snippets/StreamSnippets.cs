@@ -3,7 +3,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Packages.Tests.Snippets;
 
-/// <summary>Contains the code from docs/streams.md.</summary>
+/// <summary>Contains the code from docs/streams.md and docs/once.md.</summary>
 internal static class StreamSnippets
 {
     public static async Task PublishAsync(IHostApplicationBuilder builder, IEventPublisher events, OrderPlaced placed)
@@ -17,6 +17,18 @@ internal static class StreamSnippets
         #region headers
         await events.PublishAsync(placed, new() { Headers = new Dictionary<string, string> { ["tenant"] = "north" } });
         #endregion
+    }
+
+    public static async Task ShipAsync(IRedisStore store, ICarrier carrier, EventContext context, string id, CancellationToken cancellationToken)
+    {
+#pragma warning disable CA2016 // The page leaves out the tokens, so that its lines stay short.
+        #region once
+        await store.WriteAsync(tx => tx.Set(id, new Attempt(context.DeliveryCount)), new() { IsRepeatable = true });   // In each attempt.
+        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));                                    // Once for this name.
+        await carrier.BookAsync(id, cancellationToken);                                                                // At least once.
+        await context.CommitAsync(tx => tx.Publish(new OrderShipped(id)));                                             // The final commit.
+        #endregion
+#pragma warning restore CA2016
     }
 
     public static void Configure(RedisCoordinationBuilder redis)
@@ -65,6 +77,12 @@ internal static class StreamSnippets
     public sealed record OrderPlacedV1(string OrderId, string CustomerId, long Cents);
 
     public sealed record OrderPaid(string OrderId);
+
+    public sealed record Attempt(long Number);
+
+    public sealed record LabelRequested(string OrderId);
+
+    public sealed record OrderShipped(string OrderId);
 
     public sealed record RefundRequested(string OrderId);
 
