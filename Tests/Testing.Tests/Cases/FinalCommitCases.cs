@@ -1,74 +1,12 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
-using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Time.Testing;
-using StackExchange.Redis;
 
-namespace AspireRedis.Testing.Tests;
-
-public sealed class RedisOnceTests(RedisFixture redis) : OnceCases, IClassFixture<RedisFixture>
-{
-    public override async Task InitializeAsync()
-    {
-        await using var connection = await ConnectAsync();
-        await connection.GetServers()[0].FlushAllDatabasesAsync();
-    }
-
-    protected override void Connect(HostApplicationBuilder builder)
-        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-
-    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
-
-    // Redis has a clock of its own, so this method deletes the marks that would expire.
-    protected override async Task PassWindowAsync()
-    {
-        await using var connection = await ConnectAsync();
-        var database = connection.GetDatabase();
-        await foreach (var key in connection.GetServers()[0].KeysAsync(pattern: "handled:*"))
-        {
-            if (await database.KeyTimeToLiveAsync(key) <= Window)
-            {
-                await database.KeyDeleteAsync(key);
-            }
-        }
-    }
-
-    protected override async Task AssertNoMarksAsync()
-    {
-        await using var connection = await ConnectAsync();
-        Assert.Empty(connection.GetServers()[0].Keys(pattern: "handled:*"));
-    }
-
-    private Task<ConnectionMultiplexer> ConnectAsync()
-    {
-        var options = RedisConnectionString.Parse(redis.ConnectionString);
-        options.AllowAdmin = true;
-        return ConnectionMultiplexer.ConnectAsync(options);
-    }
-}
-
-public sealed class MemoryOnceTests : OnceCases
-{
-    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
-
-    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
-
-    protected override async Task SoonAsync(Func<Task> assertions)
-    {
-        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
-        await assertions();
-    }
-
-    protected override Task PassWindowAsync() => _redis.AdvanceAsync(Window);
-
-    // The keys in memory are not visible. The cases also observe the marks through their effects.
-    protected override Task AssertNoMarksAsync() => Task.CompletedTask;
-}
+namespace AspireRedis.Testing.Tests.Cases;
 
 /// <summary>The rule of docs/once.md, on Redis and in memory. With <c>isElsewhere</c>, accounts are not in the event's partition.</summary>
-public abstract class OnceCases : TestHosts
+public abstract class FinalCommitCases : TestHosts
 {
     private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
     private static readonly Partitions s_accounts = new("accounts", 1024);
@@ -466,7 +404,7 @@ public abstract class OnceCases : TestHosts
         Assert.Equal((0, 0, deadLetters), (status?.Lag, status?.Pending, status?.DeadLetters));
     });
 
-    private sealed class Scripted(OnceCases test) : IEventHandler<Credited>, IGiveUpHandler<Credited>, IRecurringJob
+    private sealed class Scripted(FinalCommitCases test) : IEventHandler<Credited>, IGiveUpHandler<Credited>, IRecurringJob
     {
         public Task HandleAsync(Credited message, EventContext context, CancellationToken cancellationToken)
         {

@@ -1,0 +1,22 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Testing.Tests.Fast;
+
+public sealed class MemoryFinalCommitTests : FinalCommitCases
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    protected override async Task SoonAsync(Func<Task> assertions)
+    {
+        await _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
+        await assertions();
+    }
+
+    protected override Task PassWindowAsync() => _redis.AdvanceAsync(Window);
+
+    // The keys in memory are not visible. The cases also observe the marks through their effects.
+    protected override Task AssertNoMarksAsync() => Task.CompletedTask;
+}
