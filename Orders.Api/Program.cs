@@ -30,7 +30,7 @@ builder.AddRedisCoordination().AddShopContracts(partitions)
     .AddHandler<PaymentResult, OrderStore>("payments")
     .AddHandler<ReservationOverdue, OrderStore>("reservations")
     .AddChannelHandler<OrderChanged, OrderFeed>()
-    .AddRecurringJob<OrderStore>("delete-old-orders", "* * * * *");
+    .AddRecurringJob<OrderStore>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
 builder.AddRedisRateLimits();
 
 var app = builder.Build();

@@ -19,6 +19,8 @@ public sealed partial class RedisScript
 {
     private readonly byte[] _hash;
     private RedisScript? _fenced;
+    private RedisScript? _evenIfFull;
+    private RedisScript? _withoutWrites;
     private ConcurrentDictionary<string, RedisScript>? _guarded;
 
     private RedisScript(string name, string text, bool repeatable)
@@ -50,7 +52,17 @@ public sealed partial class RedisScript
     /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last key, and a fencing
     /// token as the last argument. If the fence has recorded a higher token, the server returns the error <c>ASPIREREDIS_FENCED</c>.
     /// </summary>
-    internal RedisScript Fenced => _fenced ??= new(Name, Prepend(Include("fence-first"), Text), Repeatable);
+    internal RedisScript Fenced => _fenced ??= new(Name, Prepend(Include("fence-first"), EvenIfFull.Text), Repeatable);
+
+    /// <summary>
+    /// Gets the same script with the flag <c>allow-oom</c>, so that it can write although Redis has reached <c>maxmemory</c>. Use it only
+    /// for work that frees memory.
+    /// </summary>
+    /// <remarks>A server that accepts no writes, such as a replica, refuses this script even if it would only read.</remarks>
+    internal RedisScript EvenIfFull => _evenIfFull ??= WithFlag("allow-oom");
+
+    /// <summary>Gets the same script with the flag <c>no-writes</c>, so that it also runs on a server that accepts no writes.</summary>
+    internal RedisScript WithoutWrites => _withoutWrites ??= WithFlag("no-writes");
 
     /// <summary>Gets a value indicating whether the script declares that it does not write.</summary>
     internal bool IsReadOnly { get; }
@@ -139,6 +151,14 @@ public sealed partial class RedisScript
 
     /// <summary>Returns true if a script failed because it is not in the server's script cache.</summary>
     internal static bool IsUnknown(Exception exception) => exception is RedisServerException { Kind: RedisErrorKind.NoScript };
+
+    private RedisScript WithFlag(string flag)
+    {
+        // Replacing the first line keeps the line numbers in errors.
+        var startsWithCode = !Text.StartsWith("#!", StringComparison.Ordinal) && !Text.StartsWith("-- ", StringComparison.Ordinal);
+        var code = startsWithCode ? Text : Text.Split('\n', 2)[1];
+        return new RedisScript(Name, $"#!lua flags={flag}\n{code}", Repeatable);
+    }
 
     private static string Expand(string text) => IncludeLine().Replace(text, line => OneLine(Include(line.Groups["name"].Value)));
 

@@ -31,7 +31,8 @@ internal sealed class JobRunner(
         try
         {
             // The hash tag comes first and the suffix last, so that any argument results in a valid name in the default partition.
-            var (name, options) = ($"job:{HashTag.Default}:{id}:run", job.Options.Lease with { AutoRenew = true, WaitTimeout = null });
+            var name = $"job:{HashTag.Default}:{id}:run";
+            var options = job.Options.Lease with { AutoRenew = true, WaitTimeout = null, EvenIfFull = job.Options.FreesMemory };
             if (await RetryAsync(() => leases.TryAcquireAsync(name, options, stopping), stopping).ConfigureAwait(false) is { } lease)
             {
                 await using var release = lease.ConfigureAwait(false);
@@ -59,7 +60,7 @@ internal sealed class JobRunner(
             {
                 return await RetryAsync(() => store.ChangeAsync(
                     job, id, (s, now) => started = s.TryStart(lease.FencingToken, _instance, job.Options, now) ? s : null,
-                    new() { Leases = [lease] }, CancellationToken.None), stopping).ConfigureAwait(false) ? started : null;
+                    lease, CancellationToken.None), stopping).ConfigureAwait(false) ? started : null;
             }
             catch (Exception e) when (e is OperationCanceledException or LeaseLostException)
             {

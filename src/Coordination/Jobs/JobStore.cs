@@ -17,8 +17,6 @@ internal sealed class JobStore(
     public const string Overdue = "overdue";
     private const string All = "all";
 
-    private static readonly TransactionOptions s_inMemory = new() { Durability = Durability.Memory };
-
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.job.dropped", "{report}", "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
 
@@ -60,7 +58,7 @@ internal sealed class JobStore(
                 }
                 tx.Set(job.Name, job.Declaration with { ExpiresAt = time + (IdleInterval * 15) });
                 return job.Cron is null ? null : WithSchedule(state, job, null, job.Cron, job.Declaration.TimeZone, time);
-            }, s_inMemory, cancellationToken).ConfigureAwait(false);
+            }, WithoutReplicas(job), cancellationToken).ConfigureAwait(false);
         }
         return stored?.ExpiresAt >= now ? stored.Class : null;
     }
@@ -74,12 +72,14 @@ internal sealed class JobStore(
     /// <param name="job">The definition of the job.</param>
     /// <param name="id">The id of the job.</param>
     /// <param name="change">Receives the job and the current time; null to remove the job. It may be called several times.</param>
-    /// <param name="options">The options of the transaction.</param>
+    /// <param name="lease">The lease that the change requires; null if there is none.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the job existed; otherwise, false.</returns>
     public Task<bool> ChangeAsync(JobDefinition job, string id, Action<RecurringJobState, DateTimeOffset>? change,
-        TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => CommitAsync(job, id, (_, state, now) =>
+        ILease? lease = null, CancellationToken cancellationToken = default)
+    {
+        var options = new TransactionOptions { Leases = lease is null ? [] : [lease], EvenIfFull = job.Options.FreesMemory };
+        return CommitAsync(job, id, (_, state, now) =>
         {
             if (state is not null)
             {
@@ -87,6 +87,7 @@ internal sealed class JobStore(
             }
             return Task.FromResult(change is null ? null : state);
         }, options, cancellationToken);
+    }
 
     /// <summary>Marks an attempt as alive, so that other instances do not try to acquire its lease.</summary>
     /// <returns>false if the attempt must end, because it was cancelled or its job was removed; otherwise, true.</returns>
@@ -99,11 +100,14 @@ internal sealed class JobStore(
             }
             Index(tx, job, Due, id, await clock.NowAsync(cancellationToken).ConfigureAwait(false) + RecurringJobState.CheckInterval);
             return !open.IsCancelled;
-        }, s_inMemory, cancellationToken);
+        }, WithoutReplicas(job), cancellationToken);
 
     /// <summary>Creates the unit of work for one attempt of an occurrence.</summary>
     public UnitOfWork BeginAttempt(JobDefinition job, string id, OpenOccurrence open)
-        => new(marks, MarksOf(job, id, open.FirstToken!.Value), lifetime: null);
+        => new(marks, MarksOf(job, id, open.FirstToken!.Value), lifetime: null) { MayExceedMemory = job.Options.FreesMemory };
+
+    private static TransactionOptions WithoutReplicas(JobDefinition job)
+        => new() { Durability = Durability.Memory, EvenIfFull = job.Options.FreesMemory };
 
     private static MarkKeys MarksOf(JobDefinition job, string id, long firstToken)
         => new(HashTag.Default, $"job:{job.Name}", $"{firstToken}:{id}") { Owner = id, Generation = firstToken };

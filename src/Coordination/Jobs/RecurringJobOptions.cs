@@ -48,6 +48,12 @@ public sealed class RecurringJobOptions
     public int MaxConcurrency { get; set; } = 10;
 
     /// <summary>
+    /// Gets or sets a value indicating whether the job frees memory in Redis. Such a job starts even if Redis is full, and its transactions
+    /// may exceed <c>maxmemory</c>. Default false: the job waits until Redis has memory again.
+    /// </summary>
+    public bool FreesMemory { get; set; }
+
+    /// <summary>
     /// Gets the options of the lease that each run holds. If an instance crashes, another one repeats the run after
     /// <see cref="LeaseOptions.Ttl"/> plus <see cref="RetryDelay"/>.
     /// </summary>

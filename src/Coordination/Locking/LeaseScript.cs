@@ -12,9 +12,6 @@ internal sealed class LeaseScript
 {
     private static readonly RedisScript s_exclusive = RedisScript.Load<LeaseScript>("lease", repeatable: true);
     private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits", repeatable: true);
-    // These commands change nothing here. After them, Redis accepts the other writes even if its memory is full.
-    private static readonly RedisScript s_exclusiveIfFull = s_exclusive.Wrap("redis.call('ZREM', KEYS[2], '')", "");
-    private static readonly RedisScript s_permitsIfFull = s_permits.Wrap("redis.call('ZREM', KEYS[1], '')", "");
     private static readonly TimeSpan s_regionRetryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RedisDeployment _deployment;
@@ -35,7 +32,7 @@ internal sealed class LeaseScript
     /// <param name="deployment">The deployment that stores the leases.</param>
     public LeaseScript(RedisDeployment deployment)
         : this(deployment, s_exclusive)
-        => (_group, _groupIfFull) = (new(s_exclusive), new(s_exclusiveIfFull));
+        => (_group, _groupIfFull) = (new(s_exclusive), new(s_exclusive.EvenIfFull));
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
@@ -98,26 +95,34 @@ internal sealed class LeaseScript
     public ValueTask<RedisResult> RunAsync(string operation, LeaseWaiter waiter, bool enqueue = true)
     {
         var arguments = Arguments(operation, waiter, enqueue);
-        return _deployment.PrimaryOf(waiter.Keys).Guard is { } guard ? RunInRegionAsync(guard, waiter, arguments)
-            : SendAsync(waiter, arguments);
+        // A full Redis accepts no new waiters, but must still serve those in the queue.
+        var evenIfFull = waiter.Options.EvenIfFull || operation == "reassign";
+        if (_deployment.PrimaryOf(waiter.Keys).Guard is { } guard)
+        {
+            return RunInRegionAsync(guard, waiter.Keys, arguments, evenIfFull);
+        }
+        return SendAsync(waiter.Keys, arguments, evenIfFull);
     }
 
-    private ValueTask<RedisResult> SendAsync(LeaseWaiter waiter, RedisValue[] arguments)
+    private ValueTask<RedisResult> SendAsync(RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
     {
-        var (keys, evenIfFull) = (waiter.Keys, waiter.Options.EvenIfFull);
-        return (evenIfFull ? _groupIfFull : _group)?.CallAsync(_deployment, keys, arguments)
-            ?? _deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? s_permitsIfFull : s_permits, keys, arguments);
+        var group = evenIfFull ? _groupIfFull : _group;
+        if (group is not null)
+        {
+            return group.CallAsync(_deployment, keys, arguments);
+        }
+        return _deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? Script.EvenIfFull : Script, keys, arguments);
     }
 
     /// <summary>Sends a call. Retries it while a planned switchover between regions briefly blocks new leases.</summary>
-    private async ValueTask<RedisResult> RunInRegionAsync(IWriteGuard guard, LeaseWaiter waiter, RedisValue[] arguments)
+    private async ValueTask<RedisResult> RunInRegionAsync(IWriteGuard guard, RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
     {
         var start = Stopwatch.GetTimestamp();
         while (true)
         {
             try
             {
-                return await SendAsync(waiter, arguments).ConfigureAwait(false);
+                return await SendAsync(keys, arguments, evenIfFull).ConfigureAwait(false);
             }
             catch (RedisServerException e)
                 when (guard.IsHandingOver(e) && Stopwatch.GetElapsedTime(start) < RedisPrimary.DefaultRetryTimeout)

@@ -116,11 +116,7 @@ local function run(operation, lease, queue, fence, holder, timeout, ttl)
   if operation == 'reassign' then
     -- Use GET instead of MGET, because GET fails if the key contains another type of data.
     value = redis.call('GET', lease)
-    if not value then
-      -- This deletes nothing, but Redis counts it as a write; see 'release'.
-      redis.call('DEL', lease)
-      return hand_to_first() and tonumber(timeout) or 0
-    end
+    if not value then return hand_to_first() and tonumber(timeout) or 0 end
     local head = redis.call('ZRANGE', queue, 0, 0)[1]
     if head and string.sub(head, 1, 1) == '*' then
       -- Add 1, because 0 would mean that there is no hand-off.

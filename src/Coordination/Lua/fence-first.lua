@@ -2,8 +2,6 @@
 -- token. Both are removed before the actual script runs.
 do
 --@include fencing
-  -- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
-  redis.call('HDEL', KEYS[#KEYS], '')
   if not fencing_accepts(table.remove(KEYS), table.remove(ARGV)) then
     return redis.error_reply('ASPIREREDIS_FENCED another instance has taken over')
   end

@@ -39,8 +39,8 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets a function that returns an exception for a write that has committed, or null. Only tests in memory set it.</summary>
     public Func<Exception?>? FaultAfterWrite { get; init; }
 
-    /// <summary>Gets a value indicating whether a full Redis accepts the writes, because memory is freed only when the work ends.</summary>
-    public virtual bool MayExceedMemory => false;
+    /// <summary>Gets a value indicating whether a full Redis accepts the writes, because the work frees memory.</summary>
+    public bool MayExceedMemory { get; init; }
 
     /// <summary>Gets a value indicating whether the final commit has returned in this attempt.</summary>
     public bool HasCommitted { get; private set; }

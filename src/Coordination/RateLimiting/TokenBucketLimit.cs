@@ -13,8 +13,6 @@ public sealed record TokenBucketLimit : TimedRateLimit
     private const int LongestDays = 3660;
 
     private static readonly RedisScript s_script = RedisScript.Load<TokenBucketLimit>("token-bucket");
-    // This command changes nothing here. After it, Redis accepts the other writes even if its memory is full.
-    private static readonly RedisScript s_scriptIfFull = s_script.Wrap("redis.call('PEXPIRE', KEYS[1], 1, 'GT')", "");
 
     /// <summary>Gets the capacity of the bucket, which is also the largest possible burst. At least 1.</summary>
     public required int TokenLimit { get; init; }
@@ -25,7 +23,7 @@ public sealed record TokenBucketLimit : TimedRateLimit
     /// <summary>Gets the length of the replenishment period, from 10 ms to 366 days. Default 1 s.</summary>
     public TimeSpan ReplenishmentPeriod { get; init; } = TimeSpan.FromSeconds(1);
 
-    internal override RedisScript Script => EvenIfFull ? s_scriptIfFull : s_script;
+    internal override RedisScript Script => EvenIfFull ? s_script.EvenIfFull : s_script;
 
     internal override bool CanReserve => true;
 

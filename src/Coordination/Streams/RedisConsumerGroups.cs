@@ -39,7 +39,7 @@ internal sealed class RedisConsumerGroups(
             .ConfigureAwait(false);
         // A later group with this name has a new epoch, so the marks of this one do not apply to it.
         var next = epochs.Max() + (exists ? 1 : 0);
-        await RunDurablyAsync(s_change, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
+        await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
         await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
         return exists;
     }
@@ -161,7 +161,8 @@ internal sealed class RedisConsumerGroups(
         }, cancellationToken);
 
     private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
-        => (await RunDurablyAsync(s_change, stream, group, [operation, ""], cancellationToken).ConfigureAwait(false)).Contains(1);
+        => (await RunDurablyAsync(s_change.EvenIfFull, stream, group, [operation, ""], cancellationToken).ConfigureAwait(false))
+            .Contains(1);
 
     /// <summary>Runs a script in each partition, and waits for the replicas, so that a failover does not undo it.</summary>
     private Task<long[]> RunDurablyAsync(

@@ -9,11 +9,12 @@ if operation == 'create' then
   return 1
 end
 -- A group may exist only in other partitions so far. Its pause must apply here too.
--- After this write, Redis accepts the others even if its memory is full.
-redis.call('HDEL', KEYS[2], 'paused')
 if operation == 'pause' then
   redis.call('HSET', KEYS[2], 'paused', 1)
-elseif operation == 'delete' and tonumber(ARGV[3]) > epoch then
+else
+  redis.call('HDEL', KEYS[2], 'paused')
+end
+if operation == 'delete' and tonumber(ARGV[3]) > epoch then
   if info then redis.call('XGROUP', 'DESTROY', KEYS[1], name) end
   redis.call('HSET', KEYS[2], 'epoch', ARGV[3])
 end

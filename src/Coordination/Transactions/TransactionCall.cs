@@ -47,7 +47,7 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
     public bool UsesMarks { get; init; }
 
     /// <summary>Gets a value indicating whether a full Redis accepts the call: that of an event handler, or one that frees marks.</summary>
-    public bool IsOfHandler => Work?.MayExceedMemory ?? UsesMarks;
+    public bool IsOfHandler => options.EvenIfFull || (Work?.MayExceedMemory ?? UsesMarks);
 
     /// <summary>Gets the number of times that the function has started.</summary>
     public int Runs { get; private set; }

@@ -87,7 +87,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
         await LimitAsync(1);
 
         await _client.Deployment.EvaluateAsync(
-            RedisScript.Load<LeaseScript>("lease"), [keys.Lease, keys.Queue, keys.Fence], ["reassign", "other", 60_000, 60_000]);
+            RedisScript.Load<LeaseScript>("lease").EvenIfFull, [keys.Lease, keys.Queue, keys.Fence], ["reassign", "other", 60_000, 60_000]);
 
         Assert.Equal("waiter:7", await _client.Database.StringGetAsync(keys.Lease));
     }

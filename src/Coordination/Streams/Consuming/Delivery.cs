@@ -17,6 +17,7 @@ internal sealed class Delivery : UnitOfWork
     {
         _options = options;
         _logger = logger;
+        MayExceedMemory = true;
         Context = context with { Work = this };
     }
 
@@ -30,8 +31,6 @@ internal sealed class Delivery : UnitOfWork
 
     /// <summary>Gets a value indicating whether an earlier delivery may have left marks: in a retry, a takeover or a requeue.</summary>
     public bool IsRepeated { get; init; }
-
-    public override bool MayExceedMemory => true;
 
     public override string Remedy => "An event can be delivered again, so each write of its handler must say whether it repeats. Use "
         + "context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write that happens once. Set "

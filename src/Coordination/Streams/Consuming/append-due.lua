@@ -1,8 +1,7 @@
+#!lua flags=allow-oom
 -- KEYS: stream, due times and events of its schedule. Appends up to 100 events that are due. Returns the ms until the next event is due,
 -- or -1 if none is scheduled.
 --@include server-ms
--- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
-redis.call('ZREM', KEYS[2], '')
 local now = server_ms()
 for _, id in ipairs(redis.call('ZRANGE', KEYS[2], '-inf', now, 'BYSCORE', 'LIMIT', 0, 100)) do
   local fields = redis.call('HGET', KEYS[3], id)

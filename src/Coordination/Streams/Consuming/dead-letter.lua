@@ -1,3 +1,4 @@
+#!lua flags=allow-oom
 -- KEYS: stream, dead letters. ARGV: the group's name in Redis, entry id, event id, reason, deliveries, trace id, stack trace, group.
 -- Returns 1 if the entry was moved to the dead letters.
 -- The script copies the entry only while it is pending, and then acknowledges it, so it is copied only once. If the copy fails, for
@@ -10,8 +11,6 @@ local same = is_event(KEYS[1], ARGV[2], ARGV[3])
 -- After a failover, this id can belong to another event, which is delivered separately.
 if same == false then return 0 end
 if same then
-  -- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
-  redis.call('XDEL', KEYS[2], '0-0')
   redis.call('XADD', KEYS[2], '*', 'dead_group', ARGV[8], 'dead_entry_id', ARGV[2], 'dead_reason', ARGV[4],
     'dead_deliveries', ARGV[5], 'dead_at_ms', string.format('%.0f', server_ms()), 'dead_trace_id', ARGV[6], 'dead_stack_trace', ARGV[7],
     unpack(pack_fields(redis.call('XRANGE', KEYS[1], ARGV[2], ARGV[2])[1][2])))

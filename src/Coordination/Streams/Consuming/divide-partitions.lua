@@ -1,3 +1,4 @@
+#!lua flags=allow-oom
 -- Divides the partitions of a topic among the running instances of a group. The shares differ by at most one partition, and as few
 -- partitions as possible change their owner. Returns the partitions of the calling instance.
 -- KEYS: members of the group, a hash with two kinds of fields. The field m:INSTANCE contains the server time in ms of the instance's last
@@ -5,8 +6,6 @@
 -- ARGV: the calling instance, its consumer name, the number of partitions, the timeout for silent instances in ms, and 1 if the calling
 -- instance is leaving the group.
 --@include server-ms
--- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
-redis.call('HDEL', KEYS[1], '')
 local now, count = server_ms(), tonumber(ARGV[3])
 local members, shares, owners = {}, {}, {}
 local function add(id)

@@ -1,10 +1,9 @@
+#!lua flags=allow-oom
 -- Registers an instance as running, and looks for other running instances with the same consumer name.
 -- KEYS: running instances of the group. ARGV: the calling instance, its consumer name, the timeout for silent instances in ms, and the
 -- server time in ms of the instance's first call (0 in the first call). Returns the server time in ms, and the number of other instances
 -- that have used the name since the first call.
 --@include server-ms
--- This write changes nothing. After it, Redis accepts the other writes even if its memory is full.
-redis.call('HDEL', KEYS[1], '')
 local now, others = server_ms(), 0
 local instances = redis.call('HGETALL', KEYS[1])
 for i = 1, #instances, 2 do
