@@ -12,7 +12,12 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         var isReplyLost = false;
-        var outcome = await state.CallAsync(() =>
+        if (commit.Leases.Count == 0)
+        {
+            // Concurrent callers interleave, but commits under a lock keep their order.
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        }
+        var outcome = state.Change(() =>
         {
             var result = Check(commit);
             if (result.IsApplied)
@@ -22,7 +27,7 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
                 isReplyLost = state.RepliesToLose.Find(type => Changes(commit, type)) is { } type && state.RepliesToLose.Remove(type);
             }
             return result;
-        }, CancellationToken.None).ConfigureAwait(false);
+        });
         return isReplyLost ? throw new RedisOutcomeUnknownException(new TimeoutException("The test has called LoseNextReply.")) : outcome;
     }
 
@@ -49,14 +54,14 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
 
     private CommitOutcome Check(Commit commit)
     {
-        if (commit.Leases.FirstOrDefault(lease => !lease.IsHeld) is { } lost)
+        if (commit.Leases.Find(lease => !lease.IsHeld) is { } lost)
         {
             return new([], lost);
         }
-        return state.RunTransactionsTwice && commit.HasFirstRun ? new([nameof(state.RunTransactionsTwice)]) : new(
+        return state.RunTransactionsTwice && commit.IsFirstRun ? new([nameof(state.RunTransactionsTwice)]) : new(
         [
             .. commit.Reads.Where(read => state.ValueOf(read.Key).Version != read.Value).Select(read => read.Key),
-            .. commit.UnlockedWrites.Where(key => state.Leases.Of(RecordType.LockOf(key)).Any(lease => lease.IsHeld)),
+            .. commit.FreeLocks.Where(name => state.Leases.Of(LeaseKeys.Of(name).Lease!).Any()),
         ]);
     }
 

@@ -27,10 +27,7 @@ internal interface IRawTransaction : IRedisTransaction
     /// <exception cref="PartitionException">The transaction has already used another partition.</exception>
     void Use(string key);
 
-    /// <summary>Shares the commit with other transactions that name the same key, or that read it first.</summary>
-    void ShareCommit(string key);
-
-    /// <summary>Reads a key together with the function's first read, to save a round trip later.</summary>
+    /// <summary>Starts to read a key, to save a round trip later.</summary>
     void Prefetch(string key);
 
     /// <summary>Returns the value of a key or a <see cref="HashField"/> in the transaction's partition; null if it does not exist.</summary>

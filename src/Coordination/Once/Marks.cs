@@ -219,12 +219,11 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         }
     }
 
-    /// <summary>Runs a transaction that changes only marks. Those of concurrent events share a commit.</summary>
+    /// <summary>Runs a transaction that changes only marks.</summary>
     private Task<T> UpdateAsync<T>(string partition, Func<IRawTransaction, Task<T>> function, CancellationToken cancellationToken)
         => store.TransactAsync(work, tx =>
         {
             tx.Use(keys.KeyIn(partition));
-            tx.ShareCommit($"handled:{partition}:{keys.Family}");
             return function(tx);
         }, null, cancellationToken);
 }

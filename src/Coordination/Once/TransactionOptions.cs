@@ -6,10 +6,13 @@ namespace AspireRedis.Coordination;
 public sealed class TransactionOptions
 {
     /// <summary>
-    /// Gets or sets the names of locks that the library holds while the function runs and commits. They are the same locks as those of
+    /// Gets or sets the names of locks that no other caller may hold when the transaction commits. They are the same locks as those of
     /// <see cref="ILeaseProvider"/>, and must be in the transaction's partition. The default is an empty list.
     /// </summary>
-    /// <remarks>Transactions need no locks among themselves. Use one to wait for code that holds it over several steps.</remarks>
+    /// <remarks>
+    /// Transactions need no locks among themselves. Use one to wait for code that holds it over several steps. The function first runs
+    /// without the locks. If one has a holder or a waiter, or after a conflict, the library acquires them and runs the function again.
+    /// </remarks>
     public IReadOnlyList<string> Locks { get; set; } = [];
 
     /// <summary>

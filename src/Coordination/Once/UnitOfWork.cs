@@ -173,7 +173,7 @@ internal class UnitOfWork : IDisposable
     }
 
     /// <summary>Runs the application's function, and then keeps its changes only if the write has no mark yet.</summary>
-    /// <remarks>The mark is read last, so that transactions on a hot record still share a commit.</remarks>
+    /// <remarks>The mark is awaited last, so that its read shares a round trip with the function's first read.</remarks>
     private async Task<Outcome> RunAsync(IRawTransaction tx, string partition, string field, Func<IRedisTransaction, Task<byte[]>> function)
     {
         byte[] result = [];

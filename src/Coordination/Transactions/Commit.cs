@@ -1,19 +1,20 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>
-/// The reads and changes of transactions that commit together. They run one after another, and each sees the writes of the earlier ones.
-/// </summary>
-/// <param name="storage">The storage to read from.</param>
-/// <param name="durability">The durability; null for the default.</param>
-internal sealed class Commit(IStorage storage, Durability? durability)
+/// <summary>The checks and changes of one run of a transaction's function.</summary>
+internal sealed class Commit
 {
-    private readonly Lock _lock = new();
-    private readonly Dictionary<string, Task<StoredValue>> _fetched = new(StringComparer.Ordinal);
+    /// <summary>Gets or sets the hash tag of all keys.</summary>
+    public string Partition { get; set; } = HashTag.Default;
 
-    public Durability? Durability => durability;
+    /// <summary>Gets the durability; null for the default.</summary>
+    public Durability? Durability { get; init; }
 
-    /// <summary>Gets the hash tag of all keys.</summary>
-    public string Partition { get; private set; } = HashTag.Default;
+    /// <summary>Gets a value indicating whether a full Redis accepts the changes, because they lead to free memory.</summary>
+    public bool MayExceedMemory { get; init; }
+
+    /// <summary>Gets a value indicating whether this is the first run of the function.</summary>
+    /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>
+    public bool IsFirstRun { get; init; }
 
     /// <summary>Gets the version that each key must still have.</summary>
     public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
@@ -28,56 +29,10 @@ internal sealed class Commit(IStorage storage, Durability? durability)
     public HashSet<string> Records { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets the leases that must still be held.</summary>
-    public HashSet<ILease> Leases { get; } = [];
+    public List<ILease> Leases { get; } = [];
 
-    /// <summary>Gets or sets a value indicating whether an event handler has made one of the transactions.</summary>
-    public bool IsOfHandler { get; set; }
-
-    /// <summary>Gets or sets a value indicating whether this commit contains the first attempt of a transaction.</summary>
-    /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>
-    public bool HasFirstRun { get; set; }
+    /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
+    public List<string> FreeLocks { get; } = [];
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;
-
-    /// <summary>Gets the written records whose locks must be free, because this commit does not hold them.</summary>
-    public IEnumerable<string> UnlockedWrites
-        => Writes.Keys.Where(key => Records.Contains(key) && !Leases.Any(lease => lease.Resource == RecordType.LockOf(key)));
-
-    /// <summary>Returns a key as the transactions so far have left it. Asks the storage only once. Safe for concurrent use.</summary>
-    public Task<StoredValue> FetchAsync(string key)
-    {
-        lock (_lock)
-        {
-            if (!_fetched.TryGetValue(key, out var fetched))
-            {
-                _fetched[key] = fetched = storage.ReadAsync(key, CancellationToken.None);
-            }
-            return fetched;
-        }
-    }
-
-    /// <summary>Adds a transaction whose function has returned.</summary>
-    public void Add(Transaction transaction)
-    {
-        Partition = transaction.Partition ?? Partition;
-        foreach (var (key, version) in transaction.Reads)
-        {
-            // A value that an earlier transaction of this commit has written needs no check.
-            if (!Writes.ContainsKey(key))
-            {
-                Reads[key] = version;
-            }
-        }
-        foreach (var (key, write) in transaction.Writes)
-        {
-            Writes[key] = write;
-            lock (_lock)
-            {
-                _fetched[key] = Task.FromResult(write.Stored);
-            }
-        }
-        Changes.AddRange(transaction.Changes);
-        Records.UnionWith(transaction.Records);
-        Leases.UnionWith(transaction.Leases);
-    }
 }

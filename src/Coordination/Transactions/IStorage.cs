@@ -6,7 +6,8 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key or a <see cref="HashField"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
-    /// <summary>Applies all changes of a commit if its reads and leases are still valid. Otherwise, applies none.</summary>
+    /// <summary>Applies all changes of a commit if its checks succeed. Otherwise, applies none.</summary>
+    /// <remarks>Commits under one lease should be applied in the order of these calls. Otherwise, they have needless conflicts.</remarks>
     Task<CommitOutcome> CommitAsync(Commit commit);
 
     /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
@@ -36,7 +37,7 @@ internal readonly record struct StoredValue(string Version, ReadOnlyMemory<byte>
 }
 
 /// <summary>The result of a commit.</summary>
-/// <param name="Conflicts">The keys that have changed since they were read, or whose lock another caller holds.</param>
+/// <param name="Conflicts">The keys that have changed since they were read, and the names of the locks that are not free.</param>
 /// <param name="LostLease">A lease of the commit that is no longer held; null if there is none.</param>
 internal sealed record CommitOutcome(IReadOnlyList<string> Conflicts, ILease? LostLease = null)
 {

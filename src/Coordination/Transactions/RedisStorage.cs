@@ -1,64 +1,55 @@
-using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Stores each record as a Redis string: its version, a space, and its JSON. Commits with <c>commit.lua</c>.</summary>
+/// <summary>Stores each record as a Redis string: its version, a space, and its JSON.</summary>
 internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults) : IStorage
 {
     private const int HeaderLength = StoredValue.VersionLength + 1;
 
-    private static readonly RedisScript s_commit = RedisScript.Load<RedisStorage>("commit", repeatable: true);
     private static readonly RedisScript s_list = RedisScript.Load<RedisStorage>("list-index", repeatable: true).ForAnyRegion();
 
-    // The receipts that no commit is using. Their number depends on the concurrency, not on the rate of commits.
-    private readonly ConcurrentStack<Receipt> _receipts = new();
-
-    // A receipt must outlive the retries of its commit, even if the process is paused between two of them.
-    private readonly long _receiptMilliseconds = (long)(writer.RetryTimeout + TimeSpan.FromHours(1)).TotalMilliseconds;
+    private readonly ReadSender _reads = new(deployment);
+    private readonly CommitSender _commits = new(deployment, writer, defaults);
 
     public async Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
     {
-        var field = HashField.Parse(key);
-        key = field?.Key ?? key;
-        var text = (byte[]?)await deployment.PrimaryOf(key).RunAsync(key, GetAsync, repeatable: true, cancellationToken)
-            .AsReadAsync().ConfigureAwait(false);
-        return text is null ? StoredValue.Missing
-            : text.Length >= HeaderLength && text[StoredValue.VersionLength] == ' ' && Ascii.IsValid(text.AsSpan(0, HeaderLength))
-                ? new StoredValue(Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength), text.AsMemory(HeaderLength))
-                : throw new InvalidDataException($"The key '{key}' does not contain a record of this library.");
-
-        Task<RedisValue> GetAsync(IDatabase database) => field is { Name: var name }
-            ? database.HashGetAsync(key, name, CommandFlags.DemandMaster)
-            : database.StringGetAsync(key, CommandFlags.DemandMaster);
+        var text = (byte[]?)await _reads.GetAsync(key, cancellationToken).AsReadAsync().ConfigureAwait(false);
+        if (text is null)
+        {
+            return StoredValue.Missing;
+        }
+        if (text.Length < HeaderLength || text[StoredValue.VersionLength] != ' ' || !Ascii.IsValid(text.AsSpan(0, HeaderLength)))
+        {
+            throw new InvalidDataException($"The key '{HashField.Parse(key)?.Key ?? key}' does not contain a record of this library.");
+        }
+        return new StoredValue(Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength), text.AsMemory(HeaderLength));
     }
 
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
-        if (commit is { HasChanges: false, Reads.Count: 0, Leases.Count: 0 })
+        if (await NeedsNoCheckAsync(commit).ConfigureAwait(false))
         {
             return CommitOutcome.Applied;
         }
-        var durability = commit.Durability ?? await defaults.ForAsync(commit.Partition, CancellationToken.None).ConfigureAwait(false);
-        var isReadOnly = !commit.HasChanges && durability == Durability.Memory;
-        if (isReadOnly && commit is { Reads.Count: 1, Leases.Count: 0 })
+        var leases = commit.Leases.ConvertAll(lease => LeaseQueue.QueuedLease.Of(lease, deployment)!);
+        var refusals = await _commits.SendAsync(Encode(commit, leases)).ConfigureAwait(false);
+        // The receipt now rejects any earlier attempt that is still on its way.
+        leases.ForEach(static lease => lease.EndWrite());
+        if (refusals.Length == 0)
         {
-            // A single read is consistent by itself.
             return CommitOutcome.Applied;
         }
-
-        var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
-        try
+        var failed = Array.ConvertAll(refusals.Split(' '), number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
+        if (failed[0] < leases.Count)
         {
-            var call = new CommitCall($"commit:{commit.Partition}:{receipt.Id}", isReadOnly ? 0 : ++receipt.Sequence, _receiptMilliseconds);
-            return await SendAsync(commit, call, durability).ConfigureAwait(false);
+            leases[failed[0]].Lose();
+            return new CommitOutcome([], commit.Leases[failed[0]]);
         }
-        finally
-        {
-            _receipts.Push(receipt);
-        }
+        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
+        return new CommitOutcome(Array.ConvertAll(failed, check => checkedNames[check - leases.Count]));
     }
 
     public async Task<IndexEntry[]> ListAsync(
@@ -90,14 +81,30 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         }
     }
 
-    private async Task<CommitOutcome> SendAsync(Commit commit, CommitCall call, Durability durability)
+    private async ValueTask<bool> NeedsNoCheckAsync(Commit commit)
     {
-        // The checks come first, so that their numbers in the reply are positions in these lists.
-        List<ILease> leases = [.. commit.Leases];
-        List<string> checkedKeys = [.. commit.Reads.Keys, .. commit.UnlockedWrites];
-        var queued = leases.ConvertAll(lease => LeaseQueue.QueuedLease.Of(lease, deployment)!);
-        // The server rejects any holder that does not match the lease.
-        queued.ForEach(lease => call.Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost"));
+        if (commit.HasChanges || commit.Leases.Count + commit.FreeLocks.Count > 0 || commit.Reads.Count > 1)
+        {
+            return false;
+        }
+        if (commit.Reads.Count == 0)
+        {
+            return true;
+        }
+        // A single read is consistent by itself, but the replicas may not have its value yet.
+        var durability = commit.Durability ?? await defaults.ForAsync(commit.Partition, CancellationToken.None).ConfigureAwait(false);
+        return durability == Durability.Memory;
+    }
+
+    private CommitCall Encode(Commit commit, List<LeaseQueue.QueuedLease> leases)
+    {
+        var call = new CommitCall(commit);
+        // The checks come first and in this order, because the reply contains only their numbers.
+        foreach (var lease in leases)
+        {
+            // The server rejects any holder that does not match the lease.
+            call.Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost");
+        }
         foreach (var (key, version) in commit.Reads)
         {
             if (HashField.Parse(key) is { } field)
@@ -107,47 +114,17 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             }
             call.Add("unchanged", key, version);
         }
-        foreach (var key in checkedKeys.Skip(commit.Reads.Count))
+        foreach (var name in commit.FreeLocks)
         {
-            call.Add("free", RecordType.LockOf(key));
-        }
-        if (commit is { IsOfHandler: true, HasChanges: true })
-        {
-            // A full Redis accepts the other writes after a DEL. Without them, no event could be finished, and so no memory freed.
-            call.Add("DEL", $"commit:{commit.Partition}:none");
+            var keys = LeaseKeys.Of(name);
+            call.Add("free", keys.Lease);
+            call.Keys.Add(keys.Queue);
         }
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
             Add(call, change);
         }
-        foreach (var stream in commit.Changes.Where(c => c is Change.Append { IsPartition: true }).Select(c => c.Key).Distinct())
-        {
-            call.Add("wake", null, deployment.ChannelPrefix + StreamKeys.ChannelOf(stream));
-        }
-
-        string refusals;
-        try
-        {
-            refusals = (string)(await writer.EvaluateAsync(
-                s_commit, [.. call.Keys], [.. call.Arguments], durability, CancellationToken.None).ConfigureAwait(false))!;
-        }
-        catch (NotDurableException e) when ((string?)e.Result is { Length: > 0 } refused)
-        {
-            refusals = refused;
-        }
-        // The receipt now rejects any earlier attempt that is still on its way.
-        queued.ForEach(static lease => lease.EndWrite());
-        if (refusals.Length == 0)
-        {
-            return CommitOutcome.Applied;
-        }
-        var failed = Array.ConvertAll(refusals.Split(' '), number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
-        if (failed[0] < leases.Count)
-        {
-            queued[failed[0]].Lose();
-            return new CommitOutcome([], leases[failed[0]]);
-        }
-        return new CommitOutcome(Array.ConvertAll(failed, check => checkedKeys[check - leases.Count]));
+        return call;
     }
 
     private void Add(CommitCall call, Change change)
@@ -169,6 +146,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             case Change.Append append:
                 call.Add("XADD", append.Key, ["*", .. append.Fields]);
                 ReportSize(call, append.Key, append.Fields);
+                if (append.IsPartition)
+                {
+                    call.Add("wake", null, deployment.ChannelPrefix + StreamKeys.ChannelOf(append.Key));
+                }
                 break;
             case Change.Schedule timer:
                 var schedule = StreamKeys.ScheduleOf(timer.Key);
@@ -199,36 +180,6 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 break;
             default:
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
-        }
-    }
-
-    /// <summary>Identifies a series of commits, of which only one is under way at a time; see <c>commit.lua</c>.</summary>
-    private sealed class Receipt
-    {
-        public string Id { get; } = Guid.NewGuid().ToString("N");
-
-        public long Sequence { get; set; }
-    }
-
-    /// <summary>The keys and arguments of <c>commit.lua</c>.</summary>
-    private sealed class CommitCall(string receipt, long sequence, long receiptMilliseconds)
-    {
-        private readonly Dictionary<string, int> _positions = new(StringComparer.Ordinal);
-
-        public List<RedisKey> Keys { get; } = [receipt];
-
-        public List<RedisValue> Arguments { get; } = [sequence, receiptMilliseconds];
-
-        public void Add(string operation, string? key, params ReadOnlySpan<RedisValue> arguments)
-        {
-            var position = 0;
-            if (key is not null && !_positions.TryGetValue(key, out position))
-            {
-                Keys.Add(key);
-                position = _positions[key] = Keys.Count;
-            }
-            Arguments.AddRange(operation, position, arguments.Length);
-            Arguments.AddRange(arguments);
         }
     }
 }

@@ -6,10 +6,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>
-/// Starts transactions. A call passes from <see cref="TransactionCall"/> through <see cref="TransactionQueue"/> to the
-/// <see cref="IStorage"/>.
-/// </summary>
+/// <summary>Starts a <see cref="TransactionCall{T}"/> for each transaction, and reads records outside of transactions.</summary>
 internal sealed class RedisStore(
     IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, TimeProvider clock,
     ILogger logger) : IRedisStore, IMarkStore
@@ -34,7 +31,9 @@ internal sealed class RedisStore(
 
     public TimeProvider Clock => clock;
 
-    public TransactionQueue Queue { get; } = new(storage, leases);
+    public TransactionQueue Queue { get; } = new(storage);
+
+    public ILeaseProvider Leases => leases;
 
     public LeaseTelemetry Telemetry { get; } = new("lease", logger);
 
@@ -73,7 +72,7 @@ internal sealed class RedisStore(
 
     public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
-        => !TransactionCall.IsInsideFunction ? ReadAsync<T>(id, cancellationToken)
+        => !Transaction.IsInsideFunction ? ReadAsync<T>(id, cancellationToken)
             : throw new InvalidOperationException("A transaction would not notice a change of this record. Read it with the transaction's "
                 + "own GetAsync, or before the transaction.");
 
@@ -109,7 +108,7 @@ internal sealed class RedisStore(
     private static Task<T> Start<T>(TransactionCall<T> call, TransactionOptions? options, CancellationToken cancellationToken)
     {
         options?.Validate();
-        if (TransactionCall.IsInsideFunction)
+        if (Transaction.IsInsideFunction)
         {
             throw new InvalidOperationException("A transaction's function may run again, so it cannot start another transaction or use "
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
@@ -124,9 +123,9 @@ internal sealed class RedisStore(
         var (start, outcome) = (Stopwatch.GetTimestamp(), "failed");
         try
         {
-            await call.RunAsync(cancellationToken).ConfigureAwait(false);
+            var result = await call.RunAsync(cancellationToken).ConfigureAwait(false);
             outcome = "committed";
-            return call.Result;
+            return result;
         }
         catch (Exception e) when (e is not OperationCanceledException)
         {
@@ -136,6 +135,7 @@ internal sealed class RedisStore(
         finally
         {
             span?.SetTag("redis.transaction.runs", call.Runs);
+            span?.SetTag("redis.transaction.locks", call.NamedLocks.Length == 0 ? null : string.Join(' ', call.NamedLocks));
             s_conflicts.Add(Math.Max(0, call.Runs - 1));
             s_duration.Record(Stopwatch.GetElapsedTime(start).TotalSeconds,
                 new KeyValuePair<string, object?>("redis.transaction.outcome", outcome));
@@ -147,7 +147,7 @@ internal sealed class RedisStore(
         where T : class
     {
         var value = await ReadAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        if (value is not null || TransactionCall.IsInsideFunction)
+        if (value is not null || Transaction.IsInsideFunction)
         {
             return value;
         }

@@ -6,37 +6,32 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>One run of a transaction's function: what it has read, and what it wants to change.</summary>
-/// <remarks>Reads wait until it is this run's turn in a <see cref="Commit"/>. Changes only collect here.</remarks>
-internal sealed class Transaction(RedisStore store, TransactionCall call) : IRawTransaction
+/// <param name="store">The store.</param>
+/// <param name="commit">The object that collects the reads and changes.</param>
+/// <param name="cache">The source of the values.</param>
+internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
 {
+    private static readonly AsyncLocal<Transaction?> s_running = new();
+
     private readonly Lock _lock = new();
-    private readonly TaskCompletionSource<Commit> _turn = new();
-    private readonly List<string> _wanted = [];
     private List<Activity>? _spans;
-    private Commit? _commit;
     private string? _firstKey;
-    private bool _isClosed;
+    private volatile bool _isClosed;
+
+    /// <summary>Gets a value indicating whether the calling code is inside a transaction's function.</summary>
+    public static bool IsInsideFunction => s_running.Value is { _isClosed: false };
+
+    public Commit Commit => commit;
 
     public string? Partition { get; private set; }
 
     public string? AllowedPartition { get; set; }
 
-    public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
-
-    public Dictionary<string, Change.Write> Writes { get; } = new(StringComparer.Ordinal);
-
-    public List<Change> Changes { get; } = [];
-
-    public List<string> Records { get; } = [];
-
-    public List<ILease> Leases { get; } = [];
-
     /// <summary>Gets the partitions of the types that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
-    public bool HasChanges => Writes.Count + Changes.Count > 0;
-
-    public bool IsClosed => Volatile.Read(ref _isClosed);
+    /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
+    public void Begin() => s_running.Value = this;
 
     public async Task<T?> GetAsync<T>(string id)
         where T : class
@@ -46,7 +41,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         lock (_lock)
         {
             Enter(key);
-            Records.Add(key);
+            commit.Records.Add(key);
         }
         var value = await ReadAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
@@ -119,7 +114,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         {
             // Every node of a cluster can send to a channel that is not sharded.
             Enter(type.IsSharded ? type.Channel.ToString() : null);
-            Changes.Add(new Change.Send(type, payload));
+            commit.Changes.Add(new Change.Send(type, payload));
         }
     }
 
@@ -140,20 +135,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         }
     }
 
-    public void ShareCommit(string key) => call.Enqueue(key);
-
-    public void Prefetch(string key)
-    {
-        lock (_lock)
-        {
-            if (_commit is null)
-            {
-                _wanted.Add(key);
-                return;
-            }
-            _ = _commit.FetchAsync(key);
-        }
-    }
+    public void Prefetch(string key) => _ = cache.GetAsync(key);
 
     public void Expire(string key, TimeSpan? timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
 
@@ -163,19 +145,16 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
     {
         lock (_lock)
         {
-            if (Writes.TryGetValue(key, out var own))
+            if (commit.Writes.TryGetValue(key, out var own))
             {
                 return own.Stored.Value;
             }
-            Prefetch(key);
         }
-        call.Enqueue(key);
-        var commit = await _turn.Task.ConfigureAwait(false);
-        var stored = await commit.FetchAsync(key).ConfigureAwait(false);
+        var stored = await cache.GetAsync(key).ConfigureAwait(false);
         lock (_lock)
         {
             ThrowIfClosed();
-            Reads[key] = stored.Version;
+            commit.Reads[key] = stored.Version;
         }
         return stored.Value;
     }
@@ -186,7 +165,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         lock (_lock)
         {
             Enter(key);
-            Writes[key] = new Change.Write(key, value is null ? StoredValue.Missing : new(version, value), timeToLive);
+            commit.Writes[key] = new Change.Write(key, value is null ? StoredValue.Missing : new(version, value), timeToLive);
         }
     }
 
@@ -200,45 +179,32 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         {
             throw lease.ReportFenceRejection();
         }
-        if (HasChanges)
+        // Writing the same token again would make the concurrent transactions of one holder conflict.
+        if (commit.HasChanges && seen < lease.FencingToken)
         {
             // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
             Write(key, Encoding.UTF8.GetBytes(lease.FencingToken.ToString(CultureInfo.InvariantCulture)), TimeSpan.FromDays(30));
         }
     }
 
-    /// <summary>Starts to read the keys that this run has asked for, while earlier transactions of the commit are still running.</summary>
-    public void Attach(Commit commit)
-    {
-        lock (_lock)
-        {
-            _commit = commit;
-            _wanted.ForEach(Prefetch);
-        }
-    }
-
-    public void GiveTurn() => _turn.TrySetResult(_commit!);
-
     public void DiscardChanges()
     {
         lock (_lock)
         {
-            Writes.Clear();
-            Changes.Clear();
+            commit.Writes.Clear();
+            commit.Changes.Clear();
             Layouts.Clear();
         }
         EndSpans(isSent: false);
     }
 
-    /// <summary>Rejects all further calls, and ends the reads that are waiting.</summary>
+    /// <summary>Rejects all further calls.</summary>
     public void Close()
     {
         lock (_lock)
         {
             _isClosed = true;
-            _wanted.Clear();
         }
-        _turn.TrySetCanceled();
     }
 
     /// <summary>Ends the spans of the events and messages. If they were not sent, the spans are not exported.</summary>
@@ -308,7 +274,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         lock (_lock)
         {
             Write(key, value, timeToLive);
-            Records.Add(key);
+            commit.Records.Add(key);
             Layouts.Add(type.Layout);
         }
     }
@@ -318,7 +284,7 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         lock (_lock)
         {
             Enter(change.Key);
-            Changes.Add(change);
+            commit.Changes.Add(change);
             if (layout is not null)
             {
                 Layouts.Add(layout);
@@ -337,7 +303,8 @@ internal sealed class Transaction(RedisStore store, TransactionCall call) : IRaw
         }
         if (Partition is null)
         {
-            (Partition, _firstKey) = (HashTag.Of(key), key);
+            Partition = commit.Partition = HashTag.Of(key);
+            _firstKey = key;
         }
         else if (HashTag.Of(key) != Partition)
         {

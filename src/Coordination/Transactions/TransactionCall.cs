@@ -1,44 +1,34 @@
 using System.Diagnostics;
+using System.Runtime.ExceptionServices;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>One call of <c>TransactAsync</c>, which may run its function several times. Safe for concurrent use.</summary>
-/// <remarks>The caller starts the first run. A <see cref="TransactionQueue"/> then completes it, and starts further runs.</remarks>
-/// <param name="store">The store.</param>
-/// <param name="options">The options.</param>
-internal abstract class TransactionCall(RedisStore store, TransactionOptions options)
+/// <summary>One call of <c>TransactAsync</c>: it runs the function, commits, and queues for a lock only after a conflict.</summary>
+/// <remarks>
+/// The first run takes no locks (Kung and Robinson, "On optimistic methods for concurrency control"). After a conflict, the call acquires
+/// its named locks, or else the fair locks of the records that conflicted. After another, it also acquires those of all its records. No
+/// other caller can then overtake it.
+/// </remarks>
+internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
 {
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
 
-    private static readonly AsyncLocal<Transaction?> s_running = new();
+    // A crashed process blocks its records for this time. A short time is safe, because the commit checks the locks.
+    private const int LockTtlSeconds = 3;
 
-    private readonly Lock _lock = new();
-    private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly long _start = Stopwatch.GetTimestamp();
-    private ExecutionContext? _context;
-    private Activity? _span;
-    private LeaseTelemetry.Wait? _wait;
-    private string? _awaitedLock;
-    private Run? _run;
-    private bool _isEnqueued;
-    private bool _isCommitting;
-    private bool _isOverdue;
-    private bool _hasEnded;
+    private readonly long _ticket = store.Queue.NextTicket();
 
-    /// <summary>Gets a value indicating whether the calling code is inside a transaction's function.</summary>
-    public static bool IsInsideFunction => s_running.Value is { IsClosed: false };
+    // The locks of the next run. Named locks come first, so that nobody holds a record while it waits for a named lock.
+    private string[] _locks = [];
+    private string? _awaitedLock;
+    private T _result = default!;
 
     /// <summary>Gets the names of the caller's locks, in order.</summary>
-    public string[] Locks { get; } = [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
-
-    public Durability? Durability { get; } = options.Durability;
-
-    public TimeSpan TimeLeft => options.Timeout - Stopwatch.GetElapsedTime(_start);
-
-    public bool HasEnded => Volatile.Read(ref _hasEnded);
+    public string[] NamedLocks { get; } = options.Locks.Count == 0 ? [] : [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
 
     /// <summary>Gets the attempt of the handler, job or request that has made the call; null if there is none.</summary>
     public UnitOfWork? Work { get; init; }
@@ -46,256 +36,276 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
     /// <summary>Gets a value indicating whether the call is a named write or a final commit, or changes only their marks.</summary>
     public bool UsesMarks { get; init; }
 
-    /// <summary>Gets a value indicating whether a full Redis accepts the call: that of an event handler, or one that frees marks.</summary>
-    public bool IsOfHandler => options.EvenIfFull || (Work?.MayExceedMemory ?? UsesMarks);
-
     /// <summary>Gets the number of times that the function has started.</summary>
     public int Runs { get; private set; }
 
-    /// <summary>Runs the function until it has committed.</summary>
-    public async Task RunAsync(CancellationToken cancellationToken)
+    /// <summary>Gets the latest run of the function; null before the first.</summary>
+    public Transaction? LastRun { get; private set; }
+
+    private bool MayExceedMemory => options.EvenIfFull || (Work?.MayExceedMemory ?? UsesMarks);
+
+    /// <summary>Runs the function until it has committed, and returns its result.</summary>
+    public async Task<T> RunAsync(CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        (_context, _span) = (ExecutionContext.Capture(), Activity.Current);
-        var lockNames = Locks.Length == 0 ? null : string.Join(' ', Locks);
-        if (lockNames is null)
-        {
-            _ = StartAsync(null);
-        }
-        else
-        {
-            _isEnqueued = true;
-            store.Queue.Add(this, lockNames);
-        }
-
-        await _ended.Task.WaitAsync(options.Timeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!_ended.Task.IsCompleted && !cancellationToken.IsCancellationRequested)
-        {
-            TimeOut();
-            await _ended.Task.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-        if (!_ended.Task.IsCompleted)
-        {
-            End(new OperationCanceledException(cancellationToken));
-        }
-        await _ended.Task.ConfigureAwait(false);
-    }
-
-    /// <summary>Joins the queue of the first key that the function reads; null if it has returned without a read.</summary>
-    public void Enqueue(string? key)
-    {
-        if (!Interlocked.Exchange(ref _isEnqueued, true))
-        {
-            store.Queue.Add(this, key is null ? null : RecordType.LockOf(key));
-        }
-    }
-
-    /// <summary>Starts work with the caller's ambient data, so that its spans belong to the caller's trace.</summary>
-    public Task InContextAsync(Func<Task> workAsync)
-    {
-        if (_context is null)
-        {
-            return Background.Start(workAsync);
-        }
-        Task? work = null;
-        ExecutionContext.Run(_context, _ => work = workAsync(), null);
-        return work!;
-    }
-
-    /// <summary>Reports that the caller is waiting for a lock.</summary>
-    /// <param name="name">The name of the lock.</param>
-    /// <param name="isCounted">false if the lock itself counts this caller as its waiter.</param>
-    public void BeginWait(string name, bool isCounted)
-    {
-        lock (_lock)
-        {
-            _awaitedLock = name;
-            _wait ??= isCounted && !_hasEnded ? store.Telemetry.BeginWait(name, _span) : null;
-        }
-    }
-
-    public void EndWait(string outcome = "acquired")
-    {
-        lock (_lock)
-        {
-            _wait?.End(outcome);
-            (_wait, _awaitedLock) = (null, null);
-        }
-    }
-
-    /// <summary>Prepares the next run for a commit. The run may start to read, but gets no values before its turn.</summary>
-    public void Attach(Commit commit)
-    {
-        EndWait();
-        if (_run is { } started)
-        {
-            started.Transaction.Attach(commit);
-        }
-        else if (!HasEnded)
-        {
-            _ = InContextAsync(() => StartAsync(commit));
-        }
-    }
-
-    /// <summary>Lets the function run to its end, and adds the run to the commit.</summary>
-    /// <returns>false if the call has ended in the meantime.</returns>
-    public async ValueTask<bool> TakeTurnAsync(Commit commit)
-    {
-        if (_run is not { } run)
-        {
-            return false;
-        }
-        run.Transaction.GiveTurn();
-        await run.Returned.Task.ConfigureAwait(false);
-        lock (_lock)
-        {
-            _isCommitting = !_hasEnded;
-        }
-        if (_isCommitting)
-        {
-            commit.Add(run.Transaction);
-            commit.IsOfHandler |= IsOfHandler;
-            commit.HasFirstRun |= Runs == 1;
-        }
-        return _isCommitting;
-    }
-
-    /// <summary>Returns the result or the exception of the committed run to the caller.</summary>
-    public void Complete()
-    {
-        _run!.Transaction.EndSpans(isSent: true);
-        var hasWritten = _run.Error is null && _run.Transaction.HasChanges;
-        End(hasWritten ? Work?.FaultAfterWrite?.Invoke() : _run.Error);
-    }
-
-    /// <summary>Discards a run that was not committed.</summary>
-    /// <param name="lostLease">The lease that the commit has found lost; null if there is none.</param>
-    /// <returns>true if the function must run again; false if the call has ended.</returns>
-    public bool TryRestart(ILease? lostLease)
-    {
-        var run = _run!;
-        if (lostLease is not null && run.Transaction.Leases.Contains(lostLease))
-        {
-            End(lostLease.ReportFenceRejection());
-        }
-        run.Transaction.EndSpans(isSent: false);
-        lock (_lock)
-        {
-            (_run, _isCommitting) = (null, false);
-        }
-        if (_isOverdue)
-        {
-            TimeOut();
-        }
-        return !HasEnded;
-    }
-
-    /// <summary>Ends the call, unless it has already ended.</summary>
-    /// <param name="failure">The exception for the caller; null to return the result.</param>
-    public void End(Exception? failure) => End(failure, evenIfCommitting: true);
-
-    /// <summary>Runs the function, and keeps its result.</summary>
-    protected abstract Task InvokeAsync(Transaction transaction);
-
-    private void TimeOut() => End(
-        _awaitedLock is { } name
-            ? new LeaseNotAcquiredException(name, options.Timeout,
-                Locks.Length > 0 ? "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead." : null)
-            : new TransactionTimeoutException(options.Timeout),
-        evenIfCommitting: false);
-
-    private void End(Exception? failure, bool evenIfCommitting)
-    {
-        Run? run;
-        lock (_lock)
-        {
-            _isOverdue |= !evenIfCommitting;
-            if (_hasEnded || (_isCommitting && !evenIfCommitting))
-            {
-                return;
-            }
-            (_hasEnded, run) = (true, _run);
-        }
-        if (failure is RedisServerException rejection)
-        {
-            failure = new TransactionRejectedException(rejection);
-        }
-        EndWait(failure switch
-        {
-            CoordinationException { Cause: FailureCause.Timeout } => "timeout",
-            OperationCanceledException => "cancelled",
-            _ => "failed",
-        });
-        run?.Transaction.Close();
-        run?.Transaction.EndSpans(isSent: false, failure);
-        if (failure is null)
-        {
-            _ended.SetResult();
-        }
-        else
-        {
-            _ended.SetException(failure);
-        }
-        // The queue must not wait for a function that hangs. It continues on another thread, because this one belongs to a caller.
-        if (run is { Returned.Task.IsCompleted: false })
-        {
-            ThreadPool.UnsafeQueueUserWorkItem(static run => run.Returned.TrySetResult(), run, preferLocal: false);
-        }
-    }
-
-    private Task StartAsync(Commit? commit)
-    {
-        var run = new Run(new Transaction(store, this));
-        lock (_lock)
-        {
-            if (_hasEnded)
-            {
-                return Task.CompletedTask;
-            }
-            (_run, Runs) = (run, Runs + 1);
-        }
-        if (commit is not null)
-        {
-            run.Transaction.Attach(commit);
-        }
-        return RunFunctionAsync(run);
-    }
-
-    private async Task RunFunctionAsync(Run run)
-    {
-        var transaction = s_running.Value = run.Transaction;
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(options.Timeout);
         try
         {
-            UseLocks(transaction);
-            try
+            var hasCommitted = false;
+            while (!hasCommitted)
             {
-                await InvokeAsync(transaction).ConfigureAwait(false);
+                deadline.Token.ThrowIfCancellationRequested();
+                hasCommitted = _locks.Length == 0
+                    ? await TryCommitAsync(turn: null, deadline.Token, cancellationToken).ConfigureAwait(false)
+                    : await TryCommitUnderLocksAsync(deadline.Token, cancellationToken).ConfigureAwait(false);
             }
-            catch (Exception e) when (!RedisFailure.IsOutage(e))
-            {
-                // The exception may come from inconsistent reads, so it counts only if the commit confirms them.
-                run.Error = e;
-                transaction.DiscardChanges();
-            }
-            await FinishAsync(run).ConfigureAwait(false);
+            return _result;
         }
-        catch (Exception e) when (RedisFailure.IsOutage(e))
+        catch (OperationCanceledException e) when (e.CancellationToken == deadline.Token)
         {
-            End(e);
+            cancellationToken.ThrowIfCancellationRequested();
+            throw TimedOut();
+        }
+        catch (RedisServerException e)
+        {
+            throw new TransactionRejectedException(e);
+        }
+    }
+
+    private CoordinationException TimedOut()
+    {
+        if (_awaitedLock is null)
+        {
+            return new TransactionTimeoutException(options.Timeout);
+        }
+        var advice = NamedLocks.Length > 0 ? "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead." : null;
+        return new LeaseNotAcquiredException(_awaitedLock, options.Timeout, advice);
+    }
+
+    private async Task<bool> TryCommitUnderLocksAsync(CancellationToken deadline, CancellationToken cancellationToken)
+    {
+        var name = Array.Find(NamedLocks.Length > 0 ? NamedLocks : _locks, store.Queue.HasLine) ?? _locks[0];
+        var turn = store.Queue.Join(name, _ticket, LastRun!.Commit.Reads.Keys);
+        var hasCommitted = false;
+        try
+        {
+            await WaitForTurnAsync(turn, name, deadline, cancellationToken).ConfigureAwait(false);
+            if (!turn.TryJoinRound(_locks, options.Durability))
+            {
+                await AcquireAsync(turn.Round!, cancellationToken).ConfigureAwait(false);
+            }
+            _awaitedLock = null;
+            turn.Prefetch();
+            hasCommitted = await TryCommitAsync(turn, deadline, cancellationToken).ConfigureAwait(false);
+            return hasCommitted;
+        }
+        finally
+        {
+            await turn.LeaveAsync(hasCommitted).WaitAsync(deadline).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task WaitForTurnAsync(
+        TransactionQueue.Turn turn, string name, CancellationToken deadline, CancellationToken cancellationToken)
+    {
+        if (turn.Started.Task.IsCompleted)
+        {
+            return;
+        }
+        _awaitedLock = name;
+        var wait = store.Telemetry.BeginWait(name, Activity.Current);
+        try
+        {
+            await turn.Started.Task.WaitAsync(deadline).ConfigureAwait(false);
+            wait.End("acquired");
+        }
+        catch (OperationCanceledException)
+        {
+            wait.End(cancellationToken.IsCancellationRequested ? "cancelled" : "timeout");
+            throw;
+        }
+    }
+
+    private async Task AcquireAsync(LockRound round, CancellationToken cancellationToken)
+    {
+        // A lease's own timeout is not enough: it waits longer if Redis does not respond, and it follows the clock of a test.
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        limit.CancelAfter(TimeLeft() + TimeSpan.FromMilliseconds(50));
+        try
+        {
+            foreach (var name in _locks)
+            {
+                _awaitedLock = name;
+                var leaseOptions = new LeaseOptions
+                {
+                    Ttl = TimeSpan.FromSeconds(LockTtlSeconds),
+                    WaitTimeout = TimeLeft(),
+                    OnlyFencedWrites = true,
+                    EvenIfFull = MayExceedMemory,
+                };
+                round.Leases.Add(await store.Leases.AcquireAsync(name, leaseOptions, limit.Token).AsReadAsync().ConfigureAwait(false));
+            }
+        }
+        catch (Exception e) when (e is LeaseNotAcquiredException || (e is OperationCanceledException && limit.IsCancellationRequested))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw TimedOut();
+        }
+    }
+
+    private TimeSpan TimeLeft() => TimeSpan.FromTicks(Math.Max(0, (options.Timeout - Stopwatch.GetElapsedTime(_start)).Ticks));
+
+    /// <summary>Runs the function once, and commits.</summary>
+    /// <returns>false if the function must run again.</returns>
+    private async Task<bool> TryCommitAsync(TransactionQueue.Turn? turn, CancellationToken deadline, CancellationToken cancellationToken)
+    {
+        Runs++;
+        var commit = new Commit { Durability = options.Durability, MayExceedMemory = MayExceedMemory, IsFirstRun = Runs == 1 };
+        var transaction = new Transaction(store, commit, turn?.Round!.Cache ?? new ReadCache(store.Storage));
+        LastRun = transaction;
+        ExceptionDispatchInfo? error;
+        try
+        {
+            // The next call must not wait for a function that blocks its thread beyond the timeout.
+            using (turn is null ? default : deadline.UnsafeRegister(_ => _ = turn.LeaveAsync(hasCommitted: false), null))
+            {
+                error = await RunFunctionAsync(transaction).WaitAsync(deadline).ConfigureAwait(false);
+            }
+            deadline.ThrowIfCancellationRequested();
+            var committing = turn is null ? CommitWithoutLocksAsync(commit) : CommitUnderLocksAsync(commit, turn);
+            var isApplied = await committing.Observed().WaitAsync(cancellationToken).ConfigureAwait(false);
+            transaction.EndSpans(isSent: isApplied);
+            if (!isApplied)
+            {
+                return false;
+            }
         }
         catch (Exception e)
         {
-            run.Error = e;
+            transaction.Close();
+            transaction.EndSpans(isSent: false, e);
+            throw;
+        }
+        error?.Throw();
+        if (commit.HasChanges && Work?.FaultAfterWrite?.Invoke() is { } fault)
+        {
+            throw fault;
+        }
+        return true;
+    }
+
+    private async Task<bool> CommitWithoutLocksAsync(Commit commit)
+    {
+        RequireFreeLocks(commit);
+        // Redis does not know the waiters behind the first one of this process.
+        IReadOnlyList<string> conflicts = commit.FreeLocks.FindAll(store.Queue.HasLine);
+        if (conflicts.Count == 0)
+        {
+            var outcome = await store.Storage.CommitAsync(commit).ConfigureAwait(false);
+            if (outcome.IsApplied)
+            {
+                return true;
+            }
+            if (outcome.LostLease is { } lost)
+            {
+                throw lost.ReportFenceRejection();
+            }
+            conflicts = outcome.Conflicts;
+        }
+        if (NamedLocks.Length > 0)
+        {
+            _locks = NamedLocks;
+            return false;
+        }
+        // Calls that only read a record do not conflict with each other, so one change of it must not make them all take turns.
+        var records = commit.Records.Where(key => IsContested(key, conflicts) && (Runs > 1 || commit.Writes.ContainsKey(key)));
+        _locks = LocksOf(records);
+        return false;
+    }
+
+    private async Task<bool> CommitUnderLocksAsync(Commit commit, TransactionQueue.Turn turn)
+    {
+        var round = turn.Round!;
+        if (commit.Partition != HashTag.Of(HashTag.OrDefault(_locks[0])))
+        {
+            // This run has chosen another partition, where a commit cannot check the locks.
+            _locks = [];
+            return false;
+        }
+        commit.Leases.AddRange(round.Leases);
+        RequireFreeLocks(commit);
+        // A conflict on these keys may only mean that an earlier commit of the round has failed. More locks would not help.
+        var inherited = commit.Reads.Keys.Where(round.HasWritten).ToList();
+        var committing = round.CommitAsync(commit);
+        turn.Pass();
+
+        var outcome = await committing.ConfigureAwait(false);
+        if (outcome.LostLease is { } lost && !round.Leases.Contains(lost))
+        {
+            throw lost.ReportFenceRejection();
+        }
+        if (!outcome.IsApplied && commit.Records.Except(inherited).Any(key => IsContested(key, outcome.Conflicts)))
+        {
+            _locks = [.. NamedLocks.Union(LocksOf(commit.Records))];
+        }
+        return outcome.IsApplied;
+    }
+
+    private static bool IsContested(string record, IReadOnlyList<string> conflicts)
+        => conflicts.Contains(record) || conflicts.Contains(RecordType.LockOf(record));
+
+    private static string[] LocksOf(IEnumerable<string> records) => [.. records.Select(RecordType.LockOf).Order(StringComparer.Ordinal)];
+
+    /// <summary>Makes a commit check the named locks and those of its written records, unless it holds them.</summary>
+    private void RequireFreeLocks(Commit commit)
+    {
+        if (_locks.Length == 0)
+        {
+            commit.FreeLocks.AddRange(NamedLocks);
+        }
+        foreach (var key in commit.Writes.Keys)
+        {
+            var name = RecordType.LockOf(key);
+            if (commit.Records.Contains(key) && !commit.Leases.Exists(lease => lease.Resource == name))
+            {
+                commit.FreeLocks.Add(name);
+            }
+        }
+    }
+
+    /// <summary>Runs the function, and returns its exception if it throws one.</summary>
+    /// <remarks>The exception may come from inconsistent reads, so it counts only if the commit confirms them.</remarks>
+    private async Task<ExceptionDispatchInfo?> RunFunctionAsync(Transaction transaction)
+    {
+        transaction.Begin();
+        ExceptionDispatchInfo? error = null;
+        UseLocks(transaction);
+        try
+        {
+            try
+            {
+                _result = await function(transaction).ConfigureAwait(false);
+            }
+            catch (Exception e) when (!RedisFailure.IsOutage(e))
+            {
+                error = ExceptionDispatchInfo.Capture(e);
+                transaction.DiscardChanges();
+            }
+            await FinishAsync(transaction).ConfigureAwait(false);
+        }
+        catch (Exception e) when (!RedisFailure.IsOutage(e))
+        {
+            error = ExceptionDispatchInfo.Capture(e);
             transaction.DiscardChanges();
         }
         transaction.Close();
-        Enqueue(null);
-        run.Returned.TrySetResult();
+        return error;
     }
 
     private void UseLocks(Transaction transaction)
     {
-        foreach (var name in Locks)
+        foreach (var name in NamedLocks)
         {
             transaction.Use(HashTag.OrDefault(name));
         }
@@ -304,28 +314,28 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
             if (store.Storage.KeyOf(lease) is { } key)
             {
                 transaction.Use(key);
-                transaction.Leases.Add(lease);
+                transaction.Commit.Leases.Add(lease);
             }
         }
     }
 
     /// <summary>Adds what the library itself must check and write.</summary>
-    private async Task FinishAsync(Run run)
+    private async Task FinishAsync(Transaction transaction)
     {
-        var transaction = run.Transaction;
-        if (transaction.Writes.Count + transaction.Changes.Count > MaxChanges)
+        var commit = transaction.Commit;
+        if (commit.Writes.Count + commit.Changes.Count > MaxChanges)
         {
             throw new InvalidOperationException($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }
-        if (transaction.HasChanges && Work is not null)
+        if (commit.HasChanges && Work is not null)
         {
-            Join(Work, transaction);
+            Join(Work, commit);
         }
         foreach (var lease in options.Leases)
         {
-            if (!transaction.Leases.Contains(lease))
+            if (!commit.Leases.Contains(lease))
             {
-                transaction.Use(transaction.Partition ?? HashTag.Default);
+                transaction.Use(commit.Partition);
                 await transaction.FenceAsync(lease).ConfigureAwait(false);
             }
         }
@@ -336,7 +346,7 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
     }
 
     /// <summary>Applies the rules of a handler, job or request to a transaction that has changes.</summary>
-    private void Join(UnitOfWork work, Transaction transaction)
+    private void Join(UnitOfWork work, Commit commit)
     {
         if (!UsesMarks && !options.IsRepeatable)
         {
@@ -344,26 +354,9 @@ internal abstract class TransactionCall(RedisStore store, TransactionOptions opt
         }
         work.MayHaveWritten = true;
         // Otherwise, an instance that has lost its partition could commit an earlier event after a later one.
-        if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == transaction.Partition)
+        if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == commit.Partition)
         {
-            transaction.Leases.Add(fence);
+            commit.Leases.Add(fence);
         }
     }
-
-    private sealed record Run(Transaction Transaction)
-    {
-        /// <summary>Gets the source of a task that completes when the function has returned, or when the call has ended.</summary>
-        public TaskCompletionSource Returned { get; } = new();
-
-        public Exception? Error { get; set; }
-    }
-}
-
-/// <inheritdoc/>
-internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
-    : TransactionCall(store, options)
-{
-    public T Result { get; private set; } = default!;
-
-    protected override async Task InvokeAsync(Transaction transaction) => Result = await function(transaction).ConfigureAwait(false);
 }

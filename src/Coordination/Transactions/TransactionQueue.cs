@@ -1,170 +1,159 @@
-using StackExchange.Redis;
+using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Commits the transactions of one process. Safe for concurrent use.</summary>
-/// <remarks>
-/// <para>
-/// Calls that begin with the same record, or have the same locks, wait in one line. All calls that arrive during a commit share the next
-/// one. Without this, they would keep invalidating each other's reads.
-/// </para>
-/// <para>
-/// A commit first tries without the records' locks (Kung and Robinson, "On optimistic methods for concurrency control"). After a conflict,
-/// it waits for the fair locks of those records, and after another, for the locks of all its records. No other process can then overtake
-/// it.
-/// </para>
-/// </remarks>
-internal sealed class TransactionQueue(IStorage storage, ILeaseProvider leases)
+/// <summary>The calls of one process that have had a conflict, in one line for each lock. Safe for concurrent use.</summary>
+/// <remarks>One call of a line has the turn. Only that call waits for the lock in Redis, or runs its function.</remarks>
+internal sealed class TransactionQueue(IStorage storage)
 {
-    private const int MaxCallsPerCommit = 64;
+    private static readonly Comparer<Turn> s_byTicket = Comparer<Turn>.Create(static (a, b) => a.Ticket.CompareTo(b.Ticket));
 
-    // A crashed process blocks its records for this time. A short time is safe, because the commit checks the locks.
-    private static readonly TimeSpan s_lockTtl = TimeSpan.FromSeconds(3);
-
+    private readonly IStorage _storage = storage;
     private readonly Lock _lock = new();
-    private readonly Dictionary<(string Lock, Durability? Durability), Queue<TransactionCall>> _lines = [];
+    private readonly Dictionary<string, Line> _lines = new(StringComparer.Ordinal);
+    private long _lastTicket;
 
-    /// <summary>Adds a call to the line of a lock; null for a call that needs no line, because it reads nothing.</summary>
-    public void Add(TransactionCall call, string? lockName)
-    {
-        if (lockName is null)
-        {
-            _ = call.InContextAsync(() => CommitAsync([call]));
-            return;
-        }
-        Queue<TransactionCall>? waiting;
-        lock (_lock)
-        {
-            if (_lines.TryGetValue((lockName, call.Durability), out waiting))
-            {
-                call.BeginWait(lockName, isCounted: true);
-                waiting.Enqueue(call);
-                return;
-            }
-            _lines[(lockName, call.Durability)] = waiting = new(0);
-        }
-        _ = ServeAsync((lockName, call.Durability), waiting, [call]);
-    }
+    /// <summary>Returns a call's place in all lines. The call keeps it if it has to run again, so later calls cannot starve it.</summary>
+    public long NextTicket() => Interlocked.Increment(ref _lastTicket);
 
-    private async Task ServeAsync((string, Durability?) line, Queue<TransactionCall> waiting, List<TransactionCall> calls)
-    {
-        while (calls.Count > 0)
-        {
-            await calls[0].InContextAsync(() => CommitAsync(calls, waiting)).ConfigureAwait(false);
-            calls = [];
-            lock (_lock)
-            {
-                Admit(waiting, calls);
-                if (calls.Count == 0)
-                {
-                    _lines.Remove(line);
-                }
-            }
-        }
-    }
-
-    /// <summary>Moves waiting calls into <paramref name="calls"/>, up to the maximum number of calls per commit.</summary>
-    private void Admit(Queue<TransactionCall> waiting, List<TransactionCall> calls)
+    /// <summary>Returns whether a call of this process holds a lock or waits for it.</summary>
+    public bool HasLine(string name)
     {
         lock (_lock)
         {
-            while (calls.Count < MaxCallsPerCommit && waiting.TryDequeue(out var next))
+            return _lines.ContainsKey(name);
+        }
+    }
+
+    /// <summary>Joins the line of a lock. The caller must later call <see cref="Turn.LeaveAsync"/>.</summary>
+    /// <param name="name">The name of the lock.</param>
+    /// <param name="ticket">The result of <see cref="NextTicket"/>.</param>
+    /// <param name="keys">The keys that the call's last run has read.</param>
+    public Turn Join(string name, long ticket, IEnumerable<string> keys)
+    {
+        lock (_lock)
+        {
+            if (!_lines.TryGetValue(name, out var line))
             {
-                if (!next.HasEnded)
+                line = new Line(name);
+                _lines[name] = line;
+            }
+            var turn = new Turn(this, line, ticket, keys);
+            line.Calls++;
+            line.Waiting.Add(turn);
+            Advance(line);
+            return turn;
+        }
+    }
+
+    private static void Advance(Line line)
+    {
+        if (line.Current is null && line.Waiting.Min is { } next)
+        {
+            line.Waiting.Remove(next);
+            line.Current = next;
+            next.Started.SetResult();
+        }
+    }
+
+    /// <summary>The place of one run in a line, from its wait until its commit has ended.</summary>
+    internal sealed class Turn(TransactionQueue queue, Line line, long ticket, IEnumerable<string> keys)
+    {
+        private bool _hasLeft;
+
+        public long Ticket => ticket;
+
+        /// <summary>Gets the keys that the run will probably read.</summary>
+        public IEnumerable<string> Keys => keys;
+
+        // A function may block its thread, so it must not run on the thread of the previous call.
+        public TaskCompletionSource Started { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        /// <summary>Gets the round that this run has joined or begun; null before that.</summary>
+        public LockRound? Round { get; private set; }
+
+        /// <summary>Joins the current round if it has these locks. Otherwise, begins a round, which must still acquire them.</summary>
+        /// <returns>true if the run has joined the current round.</returns>
+        public bool TryJoinRound(IReadOnlyList<string> locks, Durability? durability)
+        {
+            var hasJoined = line.Round?.TryAdmit(locks, durability) == true;
+            if (!hasJoined)
+            {
+                line.Round = new LockRound(queue._storage, durability);
+            }
+            Round = line.Round;
+            return hasJoined;
+        }
+
+        /// <summary>Reads the keys of this run and of the next ones together, unless an earlier run has done so.</summary>
+        public void Prefetch()
+        {
+            if (keys.All(Round!.Cache.Contains))
+            {
+                return;
+            }
+            List<string> wanted = [.. keys];
+            lock (queue._lock)
+            {
+                wanted.AddRange(line.Waiting.Take(Round.CallsLeft).SelectMany(turn => turn.Keys));
+            }
+            // The spans of these reads do not belong in the trace of this call.
+            _ = Background.Start(() => wanted.ConvertAll(Round.Cache.GetAsync));
+        }
+
+        /// <summary>Lets the next call run, or stops waiting. Calling this again has no effect.</summary>
+        public void Pass()
+        {
+            lock (queue._lock)
+            {
+                if (line.Current == this)
                 {
-                    calls.Add(next);
+                    line.Current = null;
+                    Advance(line);
+                }
+                else
+                {
+                    line.Waiting.Remove(this);
+                }
+            }
+        }
+
+        /// <summary>Leaves the round and the line. Calling this again has no effect.</summary>
+        public async Task LeaveAsync(bool hasCommitted)
+        {
+            if (Interlocked.Exchange(ref _hasLeft, true))
+            {
+                return;
+            }
+            if (!hasCommitted)
+            {
+                Round?.Close();
+            }
+            Pass();
+            await (Round?.LeaveAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+            lock (queue._lock)
+            {
+                line.Calls--;
+                if (line.Calls == 0)
+                {
+                    queue._lines.Remove(line.Name);
                 }
             }
         }
     }
 
-    /// <summary>Runs the calls until each has committed or failed. Never throws.</summary>
-    /// <param name="calls">The calls.</param>
-    /// <param name="waiting">The queue of later calls. The first time this commit acquires locks, it adds as many of them as fit.</param>
-    private async Task CommitAsync(List<TransactionCall> calls, Queue<TransactionCall>? waiting = null)
+    internal sealed class Line(string name)
     {
-        HashSet<string> locks = [.. calls[0].Locks];
-        for (var conflicts = 0; calls.Count > 0; conflicts++)
-        {
-            var commit = new Commit(storage, calls[0].Durability);
-            List<TransactionCall> committing = [];
-            try
-            {
-                var held = locks.Count == 0 ? null : await AcquireAsync(calls, locks).ConfigureAwait(false);
-                if (held is not null && waiting is not null)
-                {
-                    // Only once, because new calls may bring new conflicts, which would delay the earlier calls again and again.
-                    Admit(waiting, calls);
-                    waiting = null;
-                }
-                var outcome = await TryCommitAsync(calls, held, commit, committing).ConfigureAwait(false);
-                if (outcome.IsApplied)
-                {
-                    committing.ForEach(static call => call.Complete());
-                    return;
-                }
-                locks.UnionWith(commit.Records.Where(key => conflicts > 0 || outcome.Conflicts.Contains(key)).Select(RecordType.LockOf));
-                calls = committing.FindAll(call => call.TryRestart(outcome.LostLease));
-            }
-            catch (LeaseNotAcquiredException)
-            {
-                // The wait was as long as the longest timeout, so each call is about to end by itself.
-                return;
-            }
-            catch (RedisServerException) when (committing.Count > 1)
-            {
-                // Nothing was written. Perhaps one call has caused the refusal, so each tries alone.
-                foreach (var call in committing.FindAll(call => call.TryRestart(null)))
-                {
-                    await call.InContextAsync(() => CommitAsync([call])).ConfigureAwait(false);
-                }
-                return;
-            }
-            catch (Exception e)
-            {
-                calls.ForEach(call => call.End(e));
-                return;
-            }
-        }
-    }
+        public string Name => name;
 
-    /// <summary>Runs each call once, commits them together, and releases the locks.</summary>
-    private async Task<CommitOutcome> TryCommitAsync(
-        List<TransactionCall> calls, LeaseSet? held, Commit commit, List<TransactionCall> committing)
-    {
-        try
-        {
-            commit.Leases.UnionWith(held ?? Enumerable.Empty<ILease>());
-            calls.ForEach(call => call.Attach(commit));
-            foreach (var call in calls)
-            {
-                if (await call.TakeTurnAsync(commit).ConfigureAwait(false))
-                {
-                    committing.Add(call);
-                }
-            }
-            return committing.Count == 0 ? CommitOutcome.Applied : await storage.CommitAsync(commit).ConfigureAwait(false);
-        }
-        finally
-        {
-            if (held is not null)
-            {
-                await held.DisposeAsync().ConfigureAwait(false);
-            }
-        }
-    }
+        public SortedSet<Turn> Waiting { get; } = new(s_byTicket);
 
-    /// <summary>Acquires the locks once for all calls.</summary>
-    private Task<LeaseSet> AcquireAsync(List<TransactionCall> calls, HashSet<string> locks)
-    {
-        var names = string.Join(' ', locks.Order(StringComparer.Ordinal));
-        // The locks count the first call as their waiter.
-        calls[0].EndWait();
-        calls.ForEach(call => call.BeginWait(names, isCounted: call != calls[0]));
-        var timeout = TimeSpan.FromTicks(Math.Max(0, calls.Max(call => call.TimeLeft.Ticks)));
-        return leases.AcquireAsync(locks, new LeaseOptions
-        {
-            Ttl = s_lockTtl, WaitTimeout = timeout, OnlyFencedWrites = true, EvenIfFull = calls.Exists(static call => call.IsOfHandler),
-        }).AsReadAsync();
+        public Turn? Current { get; set; }
+
+        /// <summary>Gets or sets the number of calls that are waiting, running or committing.</summary>
+        public int Calls { get; set; }
+
+        /// <summary>Gets or sets the latest round. Only the call that has the turn may use this property.</summary>
+        public LockRound? Round { get; set; }
     }
 }

@@ -1,0 +1,162 @@
+using System.Collections.Concurrent;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>
+/// Sends the finished commits of a partition in one call of <c>commit.lua</c>. While one call is under way, the next one forms. Safe for
+/// concurrent use.
+/// </summary>
+internal sealed class CommitSender
+{
+    private static readonly RedisScript s_commit = RedisScript.Load<CommitSender>("commit", repeatable: true);
+
+    // A call that takes longer, for example during a failover, no longer delays the next one.
+    private static readonly TimeSpan s_maxDelay = TimeSpan.FromMilliseconds(10);
+
+    private readonly RedisDeployment _deployment;
+    private readonly DurableWriter _writer;
+    private readonly DefaultDurability _defaults;
+    private readonly Batcher<(string Partition, Durability? Durability), CommitCall> _batcher;
+
+    // The receipts that no call is using. Their number depends on the concurrency, not on the rate of commits.
+    private readonly ConcurrentStack<Receipt> _receipts = new();
+
+    public CommitSender(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)
+    {
+        _deployment = deployment;
+        _writer = writer;
+        _defaults = defaults;
+        _batcher = new(static call => call.Bytes, async (_, calls) =>
+            await SendAsync(calls).WaitAsync(s_maxDelay).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
+    }
+
+    /// <summary>Sends a commit. Returns an empty text if it was applied, and otherwise the numbers of the checks that have failed.</summary>
+    /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
+    public ValueTask<string> SendAsync(CommitCall call) => _deployment.PrimaryOf(call.Commit.Partition).TraceAsync(s_commit.Name, _ =>
+    {
+        _batcher.Add((call.Commit.Partition, call.Commit.Durability), call);
+        return new ValueTask<string>(call.Result.Task);
+    });
+
+    private static void Complete(List<CommitCall> calls, string reply, NotDurableException? notDurable)
+    {
+        var results = reply.Split('\n');
+        for (var i = 0; i < calls.Count; i++)
+        {
+            if (results[i].StartsWith('-'))
+            {
+                calls[i].Result.SetException(RedisFailure.OfReply(results[i][1..]));
+            }
+            else if (results[i].Length == 0 && notDurable is not null)
+            {
+                calls[i].Result.SetException(notDurable);
+            }
+            else
+            {
+                calls[i].Result.SetResult(results[i]);
+            }
+        }
+    }
+
+    private async Task SendAsync(List<CommitCall> calls)
+    {
+        try
+        {
+            Complete(calls, await EvaluateAsync(calls).ConfigureAwait(false), notDurable: null);
+        }
+        catch (NotDurableException e)
+        {
+            Complete(calls, (string)e.Result!, e);
+        }
+        catch (RedisServerException) when (calls.Count > 1)
+        {
+            // Redis has refused the call before any write. It may accept some of the commits, for example if it is full.
+            calls.ForEach(call => _ = SendAsync([call]));
+        }
+        catch (Exception e)
+        {
+            calls.ForEach(call => call.Result.TrySetException(e));
+        }
+    }
+
+    private async Task<string> EvaluateAsync(List<CommitCall> calls)
+    {
+        var first = calls[0].Commit;
+        var durability = first.Durability ?? await _defaults.ForAsync(first.Partition, CancellationToken.None).ConfigureAwait(false);
+        var needsReceipt = durability != Durability.Memory || calls.Exists(static call => call.Commit.HasChanges);
+        var script = s_commit.WithoutWrites;
+        if (needsReceipt)
+        {
+            script = calls.TrueForAll(static call => call.MayExceedMemory) ? s_commit.EvenIfFull : s_commit;
+        }
+
+        var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
+        try
+        {
+            // A receipt must outlive the retries of its call, even if the process is paused between two of them.
+            var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
+            List<RedisKey> keys = [$"commit:{first.Partition}:{receipt.Id}"];
+            List<RedisValue> arguments = [needsReceipt ? ++receipt.Sequence : 0, (long)lifetime.TotalMilliseconds];
+            foreach (var call in calls)
+            {
+                keys.AddRange(call.Keys);
+                arguments.AddRange(call.Keys.Count, call.Arguments.Count);
+                arguments.AddRange(call.Arguments);
+            }
+            return (string)(await _writer.EvaluateAsync(script, [.. keys], [.. arguments], durability, CancellationToken.None)
+                .ConfigureAwait(false))!;
+        }
+        finally
+        {
+            _receipts.Push(receipt);
+        }
+    }
+
+    /// <summary>Identifies a series of calls, of which only one is under way at a time; see <c>commit.lua</c>.</summary>
+    private sealed class Receipt
+    {
+        public string Id { get; } = Guid.NewGuid().ToString("N");
+
+        public long Sequence { get; set; }
+    }
+}
+
+/// <summary>The keys and arguments of one commit for <c>commit.lua</c>, and its result.</summary>
+internal sealed class CommitCall(Commit commit)
+{
+    private const int BytesPerArgument = 16;
+
+    private bool _needsMemory;
+
+    public Commit Commit => commit;
+
+    public List<RedisKey> Keys { get; } = [];
+
+    public List<RedisValue> Arguments { get; } = new(32);
+
+    /// <summary>Gets the approximate size of the keys and arguments.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Gets a value indicating whether a full Redis must accept the commit.</summary>
+    public bool MayExceedMemory => commit.MayExceedMemory || !_needsMemory;
+
+    // Callers continue on the thread pool, so that they cannot delay each other.
+    public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    public void Add(string operation, string? key, params ReadOnlySpan<RedisValue> arguments)
+    {
+        if (key is not null)
+        {
+            Keys.Add(key);
+        }
+        Arguments.AddRange(operation, arguments.Length);
+        Arguments.AddRange(arguments);
+        Bytes += key?.Length ?? 0;
+        foreach (var argument in arguments)
+        {
+            Bytes += BytesPerArgument + argument.Length();
+        }
+        _needsMemory |= operation is "SET" or "HSET" or "XADD" or "ZADD" or "timer";
+    }
+}

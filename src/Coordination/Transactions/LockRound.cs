@@ -1,0 +1,66 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Locks that several calls of one process use in turn. The last call to leave releases them.</summary>
+/// <remarks>
+/// Each call sees the writes of the earlier ones without waiting for their commits. A hot record thus needs no round trip for each call.
+/// Only the call whose turn it is may call <see cref="TryAdmit"/> and <see cref="CommitAsync"/>.
+/// </remarks>
+internal sealed class LockRound(IStorage storage, Durability? durability)
+{
+    // After this number of calls, other processes get the locks.
+    private const int MaxCalls = 64;
+
+    private readonly HashSet<string> _writtenKeys = new(StringComparer.Ordinal);
+    private int _calls = 1;
+    private int _users = 1;
+    private volatile bool _isClosed;
+
+    public List<ILease> Leases { get; } = [];
+
+    public ReadCache Cache { get; } = new(storage);
+
+    public int CallsLeft => MaxCalls - _calls;
+
+    public bool Holds(string name) => Leases.Exists(lease => lease.Resource == name);
+
+    /// <summary>Returns whether an earlier call of this round has written a key.</summary>
+    public bool HasWritten(string key) => _writtenKeys.Contains(key);
+
+    /// <summary>Admits no further calls, because the cache may contain writes that were not committed.</summary>
+    public void Close() => _isClosed = true;
+
+    /// <summary>Adds a call, if the round has room and all its locks. The call must later call <see cref="LeaveAsync"/>.</summary>
+    public bool TryAdmit(IReadOnlyList<string> locks, Durability? callDurability)
+    {
+        // Commits with another durability travel separately, so they could overtake those whose writes they have read.
+        if (_isClosed || CallsLeft == 0 || callDurability != durability || !locks.All(Holds))
+        {
+            return false;
+        }
+        for (var users = Volatile.Read(ref _users); users > 0; users = Volatile.Read(ref _users))
+        {
+            if (Interlocked.CompareExchange(ref _users, users + 1, users) == users)
+            {
+                _calls++;
+                return true;
+            }
+        }
+        return false;
+    }
+
+    /// <summary>Starts a commit, and shows its writes to the later calls.</summary>
+    public Task<CommitOutcome> CommitAsync(Commit commit)
+    {
+        var outcome = storage.CommitAsync(commit);
+        foreach (var (key, write) in commit.Writes)
+        {
+            Cache.Set(key, write.Stored);
+            _writtenKeys.Add(key);
+        }
+        return outcome;
+    }
+
+    public Task LeaveAsync() => Interlocked.Decrement(ref _users) > 0
+        ? Task.CompletedTask
+        : Task.WhenAll(Leases.Select(lease => lease.DisposeAsync().AsTask()));
+}
