@@ -61,7 +61,6 @@ public sealed class FinalCommitFaultTests
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public async Task Events_of_a_key_stay_in_order_if_a_failover_loses_a_final_commit()
     {
         await using var own = await OwnServers.StartAsync(new());
