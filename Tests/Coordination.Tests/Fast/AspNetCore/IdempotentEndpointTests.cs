@@ -277,7 +277,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
             return isApplied ? Results.StatusCode(503) : Results.Ok();
         }).RequireIdempotencyKey());
 
-        Assert.Equal([503, 200, 200], [(await PostAsync()).Status, (await PostAsync()).Status, (await PostAsync()).Status]);
+        Assert.Equal((503, 200, 200), ((await PostAsync()).Status, (await PostAsync()).Status, (await PostAsync()).Status));
         Assert.Equal((1, 2), (await Store.BalanceAsync("named"), await Store.BalanceAsync("repeatable")));
     }
 
