@@ -348,7 +348,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     /// <summary>Starts an application, and returns its address.</summary>
-    private async Task<string> StartAsync(Action<WebApplication> map, string? application = null)
+    private async Task<string> StartAsync(Action<WebApplication> map, string application = "Shop")
     {
         var builder = WebApplication.CreateSlimBuilder();
         builder.Logging.ClearProviders();
@@ -359,7 +359,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         builder.Services.AddControllers().AddApplicationPart(typeof(AccountsController).Assembly);
         var app = builder.Build();
         _apps.Add(app);
-        app.Environment.ApplicationName = application ?? app.Environment.ApplicationName;
+        app.Services.GetRequiredService<IHostEnvironment>().ApplicationName = application;
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             ExceptionHandler = context => context.Response.WriteAsync(context.Features.Get<IExceptionHandlerFeature>()!.Error.Message),
@@ -388,7 +388,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     /// <summary>Returns all keys, except the receipts and partition counts, whose number does not grow with the requests.</summary>
     private async Task<List<string>> KeysAsync()
     {
-        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        await using var connection = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
         return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal)
             && !key.EndsWith(":partitions", StringComparison.Ordinal))];
