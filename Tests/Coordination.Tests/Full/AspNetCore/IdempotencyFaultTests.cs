@@ -1,12 +1,11 @@
 using System.Net;
-using AspireRedis.Coordination.Tests.Transactions;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace AspireRedis.Coordination.Tests.AspNetCore;
+namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 
 public sealed class IdempotencyFaultTests
 {

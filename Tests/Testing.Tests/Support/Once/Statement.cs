@@ -1,4 +1,4 @@
-namespace AspireRedis.Testing.Tests.Once;
+namespace AspireRedis.Testing.Tests.Support;
 
 /// <summary>A statement of a generated handler or endpoint.</summary>
 internal abstract record Statement

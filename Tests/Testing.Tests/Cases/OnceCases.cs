@@ -5,46 +5,8 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.TestHost;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Time.Testing;
-using StackExchange.Redis;
 
-namespace AspireRedis.Testing.Tests.Once;
-
-public sealed class MemoryOnceTests : OnceCases
-{
-    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
-
-    [Fact]
-    public async Task Model_finds_marks_of_events_that_are_not_part_of_their_commit()
-        => Assert.Contains(await RunEventsAsync(hasPlantedFault: true), IsAppliedTwice);
-
-    [Fact]
-    public async Task Model_finds_marks_of_requests_that_are_not_part_of_their_commit()
-        => Assert.Contains(await RunRequestsAsync(hasPlantedFault: true), IsAppliedTwice);
-
-    protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
-
-    protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
-
-    protected override Task LoseLeasesAsync(string prefix)
-    {
-        _redis.LoseLeases(prefix);
-        return Task.CompletedTask;
-    }
-
-    private static bool IsAppliedTwice(string violation) => violation.Contains(Model.AppliedTwice, StringComparison.Ordinal);
-}
-
-public sealed class RedisOnceTests(RedisFixture redis) : OnceCases, IClassFixture<RedisFixture>
-{
-    protected override void Connect(WebApplicationBuilder builder)
-        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
-
-    protected override Task LetTimePassAsync() => Task.CompletedTask;
-
-    protected override Task LoseLeasesAsync(string prefix) => Services.GetRequiredService<RedisDeployment>().Connection.GetDatabase()
-        .ScriptEvaluateAsync("for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('DEL', key) end", [], [$"{prefix}*"]);
-}
+namespace AspireRedis.Testing.Tests.Cases;
 
 /// <summary>
 /// Runs generated handlers and endpoints, with other code in each attempt, and compares their effects with the <see cref="Model"/>.

@@ -1,6 +1,6 @@
 using AspireRedis.Coordination;
 
-namespace AspireRedis.Testing.Tests.Once;
+namespace AspireRedis.Testing.Tests.Support;
 
 /// <summary>The rule "once": compares what the calls of a scenario have reported with the effects that are stored.</summary>
 internal static class Model

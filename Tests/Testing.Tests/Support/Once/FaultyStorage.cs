@@ -3,7 +3,7 @@ using System.Reflection;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace AspireRedis.Testing.Tests.Once;
+namespace AspireRedis.Testing.Tests.Support;
 
 /// <summary>Loses every eighth commit or its reply, also among the commits that the library makes for itself.</summary>
 [SuppressMessage("Performance", "CA1852", Justification = "DispatchProxy derives from this class.")]

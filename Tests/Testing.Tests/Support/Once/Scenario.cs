@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
 
-namespace AspireRedis.Testing.Tests.Once;
+namespace AspireRedis.Testing.Tests.Support;
 
 public sealed record Requested(int Seed);
 

@@ -1,0 +1,29 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Testing.Tests.Fast;
+
+public sealed class MemoryOnceTests : OnceCases
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    [Fact]
+    public async Task Model_finds_marks_of_events_that_are_not_part_of_their_commit()
+        => Assert.Contains(await RunEventsAsync(hasPlantedFault: true), IsAppliedTwice);
+
+    [Fact]
+    public async Task Model_finds_marks_of_requests_that_are_not_part_of_their_commit()
+        => Assert.Contains(await RunRequestsAsync(hasPlantedFault: true), IsAppliedTwice);
+
+    protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+
+    protected override Task LetTimePassAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(1));
+
+    protected override Task LoseLeasesAsync(string prefix)
+    {
+        _redis.LoseLeases(prefix);
+        return Task.CompletedTask;
+    }
+
+    private static bool IsAppliedTwice(string violation) => violation.Contains(Model.AppliedTwice, StringComparison.Ordinal);
+}
