@@ -57,7 +57,7 @@ public sealed class FinalCommitFaultTests
         replica.Thaw();
         await UntilHandledAsync(host);
         Assert.Equal(123, await host.Store.BalanceAsync("a"));
-        Assert.Single(started, 1);
+        Assert.Equal([1, 2, 3], started);
     }
 
     [Fact]
