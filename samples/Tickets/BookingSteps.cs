@@ -11,7 +11,8 @@ internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, Ti
         => tx.MoveAsync(message.Id, Status.Held, Status.Expired);
 
     public Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Confirmed, gateway.ChargeAsync, Status.Paid, new BookingPaid(message.Id), cancellationToken);
+        => StepAsync(
+            context, message.Id, Status.Confirmed, gateway.ChargeAsync, Status.Paid, new BookingPaid(message.Id), cancellationToken);
 
     public Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
         => StepAsync(context, message.Id, Status.Paid, printer.IssueAsync, Status.Issued, null, cancellationToken);

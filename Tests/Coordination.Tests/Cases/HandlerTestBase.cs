@@ -31,7 +31,8 @@ public abstract class HandlerTestBase(IRedisFixture redis)
         public int Returns { get; set; }
     }
 
-    private protected sealed class Handler(Script script) : IEventHandler<Credited>, IEventHandler<Audited>, IGiveUpHandler<Credited>, IDisposable
+    private protected sealed class Handler(Script script)
+        : IEventHandler<Credited>, IEventHandler<Audited>, IGiveUpHandler<Credited>, IDisposable
     {
         public bool IsDisposed { get; private set; }
 

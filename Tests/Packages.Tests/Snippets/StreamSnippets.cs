@@ -19,12 +19,13 @@ internal static class StreamSnippets
         #endregion
     }
 
-    public static async Task ShipAsync(IRedisStore store, ICarrier carrier, EventContext context, string id, CancellationToken cancellationToken)
+    public static async Task ShipAsync(
+        IRedisStore store, ICarrier carrier, EventContext context, string id, CancellationToken cancellationToken)
     {
 #pragma warning disable CA2016 // The page leaves out the tokens, so that its lines stay short.
         #region once
         await store.WriteAsync(tx => tx.Set(id, new Attempt(context.DeliveryCount)), new() { IsRepeatable = true });   // In each attempt.
-        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));                                    // Once for this name.
+        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));                                    // Once.
         await carrier.BookAsync(id, cancellationToken);                                                                // At least once.
         await context.CommitAsync(tx => tx.Publish(new OrderShipped(id)));                                             // The final commit.
         #endregion

@@ -87,7 +87,8 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
                 throw new ArgumentException($"The field '{name}' cannot be edited, because it is hidden or identifies the event.");
             }
         }
-        if (changes.Count > 0 && !request.IsConfirmed && await Letters.HasNamedWriteAsync(stream, id, cancellationToken).ConfigureAwait(false))
+        var needsWarning = changes.Count > 0 && !request.IsConfirmed;
+        if (needsWarning && await Letters.HasNamedWriteAsync(stream, id, cancellationToken).ConfigureAwait(false))
         {
             throw new PageProblem(StatusCodes.Status409Conflict, "The handler may already have made a named write with the old values. "
                 + "It will not repeat that write, so only the rest of the handler would use your changes.");

@@ -33,7 +33,7 @@ internal interface IRawTransaction : IRedisTransaction
     /// <summary>Reads a key together with the function's first read, to save a round trip later.</summary>
     void Prefetch(string key);
 
-    /// <summary>Returns the value of a key or a <see cref="HashField"/> in the transaction's partition; null if it does not exist.</summary>
+    /// <summary>Returns the value of a key or a <see cref="HashField"/>; null if it does not exist.</summary>
     ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key);
 
     /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>

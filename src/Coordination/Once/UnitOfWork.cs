@@ -2,8 +2,8 @@ using System.Runtime.ExceptionServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>One attempt at work that may be repeated: a delivery, a run of a job, or an idempotent request. Safe for concurrent use.</summary>
-/// <remarks>It runs the named writes and the final commit. <see cref="Current"/> serves to refuse all writes that are not declared.</remarks>
+/// <summary>One attempt at work that may be repeated: a delivery, a run of a job, or a request. Safe for concurrent use.</summary>
+/// <remarks>It runs the named writes and the final commit. <see cref="Current"/> only detects undeclared writes.</remarks>
 internal class UnitOfWork : IDisposable
 {
     private const int MaxNameLength = 256;

@@ -118,7 +118,8 @@ internal sealed class RedisConsumerGroups(
         => (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), [group, "create", from.AfterId], cancellationToken)
             .ConfigureAwait(false);
 
-    public static async Task<long> EpochAsync(RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+    public static async Task<long> EpochAsync(
+        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
     {
         var key = StreamKeys.StateOf(part.Key, group);
         return (long)await deployment.RunAsync(
