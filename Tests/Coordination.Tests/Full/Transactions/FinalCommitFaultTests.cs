@@ -57,11 +57,10 @@ public sealed class FinalCommitFaultTests
         replica.Thaw();
         await UntilHandledAsync(host);
         Assert.Equal(123, await host.Store.BalanceAsync("a"));
-        Assert.Single(started, 1);
+        Assert.Equal([1, 2, 3], started);
     }
 
     [Fact]
-    [Trait("Category", "Long")]
     public async Task Events_of_a_key_stay_in_order_if_a_failover_loses_a_final_commit()
     {
         await using var own = await OwnServers.StartAsync(new());
