@@ -60,13 +60,9 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     {
         await using var host = await StartAsync();
         await host.Database.StringSetAsync(Stream, "not a stream");
-        var gate = new TaskCompletionSource();
-        var first = host.Store.TransactAsync(async tx =>
-        {
-            await tx.CreditAsync("a");
-            await gate.Task;
-        }, s_patient);
-        // These calls share one commit.
+        var name = RecordType.LockOf($"{_name}:{{default}}:a");
+        var held = await host.Leases.AcquireAsync(name, s_long);
+        // Each of these calls reads the write of the one before it.
         var calls = Enumerable.Range(0, 9).Select(i => host.Store.TransactAsync(async tx =>
         {
             await tx.CreditAsync("a");
@@ -76,13 +72,14 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
             }
         }, s_patient)).ToList();
 
-        gate.SetResult();
+        await UntilQueuedAsync(host, name);
+        await held.DisposeAsync();
 
         var rejection = await Assert.ThrowsAsync<TransactionRejectedException>(() => calls[4]);
         Assert.Contains(Stream, rejection.Message, StringComparison.Ordinal);
-        calls[4] = first;
+        calls.RemoveAt(4);
         await Task.WhenAll(calls);
-        Assert.Equal(9, await host.Store.BalanceAsync("a"));
+        Assert.Equal(8, await host.Store.BalanceAsync("a"));
     }
 
     [Theory]
@@ -165,6 +162,93 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
         await held.DisposeAsync();
         await writing;
         Assert.Equal(1, await host.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Functions_that_only_read_the_same_record_never_wait_for_each_other()
+    {
+        const int Callers = 50;
+        await using var host = await StartAsync();
+        TaskCompletionSource[] allHaveRead = [new(), new()];
+        var hasChanged = new TaskCompletionSource();
+        var reads = new int[2];
+        var calls = Enumerable.Range(0, Callers).Select(i => host.Store.TransactAsync(async tx =>
+        {
+            var fee = await tx.BalanceAsync("fee");
+            if (Interlocked.Increment(ref reads[fee]) == Callers)
+            {
+                allHaveRead[fee].SetResult();
+            }
+            await Task.WhenAll(allHaveRead[fee].Task, hasChanged.Task);
+            return await tx.CreditAsync($"{i}", fee);
+        }, s_patient)).ToList();
+
+        await allHaveRead[0].Task.WaitAsync(Eventually.DefaultBound);
+        await host.Store.TransactAsync(tx => tx.CreditAsync("fee"));
+        hasChanged.SetResult();
+
+        // The second runs also wait until all of them have read.
+        Assert.All(await Task.WhenAll(calls).WaitAsync(Eventually.DefaultBound), balance => Assert.Equal(1, balance));
+    }
+
+    [Fact]
+    public async Task Finished_run_does_not_wait_for_a_slow_function_behind_it()
+    {
+        await using var host = await StartAsync();
+        var held = await host.Leases.AcquireAsync(_name, s_long);
+        var options = new TransactionOptions { Locks = [_name], Timeout = s_patient.Timeout };
+        var quick = host.Store.TransactAsync(tx => tx.CreditAsync("a"), options);
+        await UntilQueuedAsync(host, _name);
+        var gate = new TaskCompletionSource();
+        var hasRun = new TaskCompletionSource();
+        var slow = host.Store.TransactAsync(async tx =>
+        {
+            var balance = await tx.CreditAsync("a");
+            await (hasRun.TrySetResult() ? Task.CompletedTask : gate.Task);
+            return balance;
+        }, options);
+        await hasRun.Task.WaitAsync(Eventually.DefaultBound);
+
+        await held.DisposeAsync();
+
+        Assert.Equal(1, await quick.WaitAsync(Eventually.DefaultBound));
+        gate.SetResult();
+        Assert.Equal(2, await slow);
+    }
+
+    [Fact]
+    public async Task Function_that_blocks_on_a_read_also_finishes_after_a_conflict()
+    {
+        await using var host = await StartAsync();
+        var name = RecordType.LockOf($"{_name}:{{default}}:a");
+        var held = await host.Leases.AcquireAsync(name, s_long);
+        var blocking = Task.Run(() => host.Store.WriteAsync(tx => tx.CreditAsync("a").GetAwaiter().GetResult(), s_patient));
+        await UntilQueuedAsync(host, name);
+
+        await held.DisposeAsync();
+
+        await blocking.WaitAsync(Eventually.DefaultBound);
+        Assert.Equal(1, await host.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task First_run_does_not_commit_ahead_of_a_waiter_for_its_lock()
+    {
+        await using var host = await StartAsync();
+        await using var other = await StartAsync();
+        await using var expired = await other.Leases.AcquireAsync(_name, s_long);
+        var waiting = s_long with { WaitTimeout = s_patient.Timeout, HandoffTimeout = TimeSpan.FromMinutes(1) };
+        var waiter = other.Leases.AcquireAsync(_name, waiting);
+        await UntilQueuedAsync(host, _name);
+        // The lock now has a waiter, but no holder.
+        await host.Database.KeyDeleteAsync(LeaseKeys.Of(_name).Lease);
+
+        var credit = host.Store.TransactAsync(tx => tx.CreditAsync("a"), new() { Locks = [_name], Timeout = s_patient.Timeout });
+
+        await Task.WhenAny(credit, waiter);
+        Assert.Equal(0, await host.Store.BalanceAsync("a"));
+        await (await waiter).DisposeAsync();
+        Assert.Equal(1, await credit);
     }
 
     [Fact]

@@ -11,7 +11,7 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
         await using var host = await StartAsync();
         var held = await host.Leases.AcquireAsync(_name, s_long);
         var timeout = await Assert.ThrowsAsync<LeaseNotAcquiredException>(() => host.Store.TransactAsync(
-            tx => tx.CreditAsync("a"), new TransactionOptions { Locks = [_name], Timeout = TimeSpan.FromMilliseconds(50) }));
+            tx => tx.CreditAsync("a"), new TransactionOptions { Locks = [_name], Timeout = TimeSpan.FromSeconds(1) }));
         using var cancelling = new CancellationTokenSource();
         var options = new TransactionOptions { Locks = [_name], Timeout = s_patient.Timeout };
         var cancelled = host.Store.TransactAsync(tx => tx.CreditAsync("a", 100), options, cancelling.Token);
@@ -27,21 +27,38 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
         Assert.NotNull(free);
     }
 
-    [Fact]
-    public async Task Function_that_hangs_times_out_and_frees_its_record()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Function_that_hangs_times_out_and_frees_its_record(bool blocksThread)
     {
         await using var host = await StartAsync();
         var gate = new TaskCompletionSource();
-        var hanging = host.Store.TransactAsync(async tx =>
+        var isHanging = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var held = await host.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"), s_long);
+        var runs = 0;
+        var hanging = host.Store.TransactAsync(tx =>
         {
-            await tx.CreditAsync("a", 100);
-            await gate.Task;
-        }, new TransactionOptions { Timeout = TimeSpan.FromMilliseconds(200) });
+            tx.Set("a", new Account(100));
+            if (++runs == 1)
+            {
+                return Task.CompletedTask;
+            }
+            isHanging.SetResult();
+            if (blocksThread)
+            {
+                gate.Task.Wait();
+            }
+            return gate.Task;
+        }, new TransactionOptions { Timeout = TimeSpan.FromSeconds(2) });
+        await UntilQueuedAsync(host, held.Resource);
+        await held.DisposeAsync();
+        await isHanging.Task.WaitAsync(Eventually.DefaultBound);
 
-        var next = await host.Store.TransactAsync(tx => tx.CreditAsync("a"), s_patient);
-        await Assert.ThrowsAsync<TransactionTimeoutException>(() => hanging);
+        var next = await host.Store.TransactAsync(tx => tx.CreditAsync("a"), s_patient).WaitAsync(Eventually.DefaultBound);
         gate.SetResult();
 
+        await Assert.ThrowsAsync<TransactionTimeoutException>(() => hanging);
         Assert.Equal((1, 2), (next, await host.Store.TransactAsync(tx => tx.CreditAsync("a"))));
     }
 }

@@ -22,6 +22,8 @@ internal sealed class FaultyProxy : IDisposable
     private readonly TaskCompletionSource _crashed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Fault? _fault;
     private Crash? _crash;
+    private ConcurrentQueue<List<string>>? _recorded;
+    private Task _repliesHeld = Task.CompletedTask;
 
     public FaultyProxy(string connectionString)
     {
@@ -52,6 +54,17 @@ internal sealed class FaultyProxy : IDisposable
     /// entries do not count, because their number varies from run to run.
     /// </summary>
     public void CrashAfter(int commands, string stream) => Volatile.Write(ref _crash, new Crash(commands, stream));
+
+    /// <summary>Returns a queue that receives each later command, with its arguments.</summary>
+    public ConcurrentQueue<List<string>> RecordCommands()
+    {
+        ConcurrentQueue<List<string>> commands = new();
+        Volatile.Write(ref _recorded, commands);
+        return commands;
+    }
+
+    /// <summary>Holds all replies until a task completes. The commands that arrive meanwhile belong to one round trip.</summary>
+    public void HoldReplies(Task until) => Volatile.Write(ref _repliesHeld, until);
 
     /// <summary>Closes the clients' current connections. A delayed request still reaches the server afterwards.</summary>
     public void DisconnectClients()
@@ -138,6 +151,7 @@ internal sealed class FaultyProxy : IDisposable
                     fault.Happened.SetResult();
                     return;
                 }
+                await Volatile.Read(ref _repliesHeld);
                 await toClient.WriteAsync(buffer.AsMemory(0, read));
             }
         }
@@ -164,6 +178,7 @@ internal sealed class FaultyProxy : IDisposable
             {
                 return (length, true);
             }
+            Volatile.Read(ref _recorded)?.Enqueue(command);
             length = at;
         }
         return (length, false);

@@ -2,6 +2,8 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Json;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using OpenTelemetry;
@@ -22,6 +24,8 @@ public sealed class TracedShop : IAsyncLifetime
     public string Orders => _shop.Orders[0].Url;
 
     public string Inventory => _shop.Inventory[0].Url;
+
+    public ServiceInstance InventoryInstance => _shop.Inventory[0];
 
     public string Notifications => _shop.Notifications[0].Url;
 
@@ -76,7 +80,14 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
         using var request = new HttpRequestMessage(HttpMethod.Post,
             $"{shop.Orders}/orders") { Content = JsonContent.Create(OrderRequest.For("traced")) };
         request.Headers.Add("traceparent", $"00-{trace}-{caller}-01");
-        using var response = await shop.Http.SendAsync(request);
+        // Only an order that waits has a span for the lock.
+        var held = await shop.InventoryInstance.Get<ILeaseProvider>()
+            .AcquireAsync(shop.InventoryInstance.Get<ShopPartitions>().StockLockOf("traced"));
+        var ordering = shop.Http.SendAsync(request);
+        await Eventually.TrueAsync(
+            async () => (await shop.InventoryInstance.Get<ILeaseInspector>().DescribeAsync(held.Resource)).Waiting > 0, "the order waits");
+        await held.DisposeAsync();
+        using var response = await ordering;
         Assert.True(response.StatusCode == HttpStatusCode.Created, await response.Content.ReadAsStringAsync());
 
         await Eventually.HoldsAsync(

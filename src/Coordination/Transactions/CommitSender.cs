@@ -31,7 +31,7 @@ internal sealed class CommitSender
             await SendAsync(calls).WaitAsync(s_maxDelay).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
     }
 
-    /// <summary>Sends a commit. Returns an empty text if it was applied, and otherwise the numbers of the checks that have failed.</summary>
+    /// <summary>Sends a commit. Returns the numbers of the checks that have failed; an empty text if it was applied.</summary>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
     public ValueTask<string> SendAsync(CommitCall call) => _deployment.PrimaryOf(call.Commit.Partition).TraceAsync(s_commit.Name, _ =>
     {

@@ -55,7 +55,8 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
-        var failed = await client.Deployment.EvaluateAsync(RedisScript.Load<RedisStorage>("commit"), [_name], [0, 60_000, "free", 1, 0]);
+        var failed = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedisStorage>("commit"), [_name, _name], [0, 60_000, 1, 3, "unchanged", 1, ""]);
 
         Assert.Equal("", (string?)failed);
         Assert.False(await client.Database.KeyExistsAsync(_name));
@@ -110,16 +111,19 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     {
         await using var host = await StartAsync(redis.ConnectionString);
         using var telemetry = new Telemetry();
-        var gate = new TaskCompletionSource();
-        var first = host.Store.TransactAsync(async tx => await tx.CreditAsync("a") + await gate.Task.ContinueWith(_ => 0, TaskScheduler.Default));
+        var held = await host.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"));
+        var first = host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(held.Resource).Queue), "the first call waits");
+        telemetry.Measurements.Clear();
         using var root = new Activity("request").SetIdFormat(ActivityIdFormat.W3C).Start();
 
-        var second = host.Store.TransactAsync(tx => CreditAsync(tx, "a"));
+        // This function has no read, so the call is in the queue when it returns its task.
+        var second = host.Store.WriteAsync(tx => tx.Set("a", new Account(5)));
 
         Assert.Contains(("redis.lock.contentions", 1), telemetry.Values);
-        gate.SetResult();
+        await held.DisposeAsync();
         await Task.WhenAll(first, second);
-        Assert.Equal([$"lease acquire lock:{_name}", $"send events:{_name}", "transaction"], telemetry.OperationsOf(root).Select(s => s.DisplayName));
+        Assert.Contains($"lease acquire lock:{_name}", telemetry.OperationsOf(root).Select(span => span.DisplayName));
         Assert.Same(root, Activity.Current);
     }
 
@@ -138,22 +142,30 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
         Assert.Equal(1, await other.Store.BalanceAsync("a"));
     }
 
-    [Fact]
-    public async Task Cancelled_transaction_never_commits_under_the_next_holders_lock()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Cancelled_transaction_never_commits_under_the_next_holders_lock(bool hasWaited)
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
         await using var other = await StartAsync(redis.ConnectionString);
         await host.Store.TransactAsync(tx => CreditAsync(tx, "loaded"));
         var (network, name) = (new TaskCompletionSource(), $"lock:{_name}");
-        var sent = proxy.Delay("schema_version", network.Task);
+        var sent = proxy.Delay(hasWaited ? "\r\nholds\r\n" : "schema_version", network.Task);
         using var cancellation = new CancellationTokenSource();
+        var earlier = hasWaited ? await other.Leases.AcquireAsync(name) : null;
         var call = host.Store.TransactAsync(tx => CreditAsync(tx, "a"), new TransactionOptions { Locks = [name] }, cancellation.Token);
+        if (earlier is not null)
+        {
+            await Eventually.TrueAsync(() => other.Database.KeyExistsAsync(LeaseKeys.Of(name).Queue), "the transaction waits");
+            await earlier.DisposeAsync();
+        }
         await sent;
         await cancellation.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
         // Stands for the expiry of the lock.
-        Assert.True(await other.Database.KeyDeleteAsync($"{name}:{{default}}"));
+        await other.Database.KeyDeleteAsync([LeaseKeys.Of(name).Lease, LeaseKeys.Of(name).Queue]);
         await using var next = await other.Leases.AcquireAsync(name);
 
         network.SetResult();

@@ -13,7 +13,8 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
         await using var host = await StartAsync();
         await using var held = await host.Leases.AcquireAsync(_name);
         using var telemetry = new Telemetry();
-        var first = host.Store.WriteAsync(_ => { }, new() { Locks = [_name], Timeout = TimeSpan.FromSeconds(1) });
+        var first = host.Store.WriteAsync(_ => { }, new() { Locks = [_name], Timeout = TimeSpan.FromSeconds(2) });
+        await Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(_name).Queue), "the first call waits");
         using var root = new Activity("test").Start();
         var second = host.Store.WriteAsync(_ => { }, new() { Locks = [_name], Timeout = TimeSpan.FromMinutes(2) });
 

@@ -1,0 +1,69 @@
+using AspireRedis.Harness;
+
+namespace AspireRedis.Coordination.Tests.Fast.Transactions;
+
+public sealed class RoundTripTests(RedisFixture redis) : IClassFixture<RedisFixture>
+{
+    private readonly string _name = $"t{Guid.NewGuid():N}";
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Transaction_with_one_read_takes_two_round_trips(bool hasLock)
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, app => app.Named(_name));
+        var options = new TransactionOptions { Locks = hasLock ? [_name] : [] };
+        await host.Store.TransactAsync(tx => tx.CreditAsync("loaded"));
+        var commands = proxy.RecordCommands();
+
+        await host.Store.TransactAsync(tx => tx.CreditAsync("a"), options);
+
+        Assert.Equal(["GET", "EVALSHA"], commands.Where(NamesOwnKey).Select(command => command[0]));
+    }
+
+    [Fact]
+    public async Task Reads_that_start_together_take_one_round_trip()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await TestHost.StartAsync(proxy.ConnectionString, app => app.Named(_name));
+        await host.Store.TransactAsync(tx => Task.WhenAll(tx.CreditAsync("1"), tx.CreditAsync("7", 7)));
+        var commands = proxy.RecordCommands();
+        var network = new TaskCompletionSource();
+        proxy.HoldReplies(network.Task);
+
+        var reading = host.Store.TransactAsync(
+            tx => Task.WhenAll(Enumerable.Range(0, 10).Select(i => tx.BalanceAsync($"{i}"))), new() { Timeout = TimeSpan.FromMinutes(2) });
+
+        await Eventually.TrueAsync(() => commands.Where(NamesOwnKey).Sum(command => command.Count - 1) == 10, "all reads are sent");
+        network.SetResult();
+        Assert.Equal((long[])[0, 1, 0, 0, 0, 0, 0, 7, 0, 0], await reading);
+    }
+
+    [Fact]
+    public async Task Batches_keep_the_order_and_are_limited_in_count_and_size()
+    {
+        var firstIsSent = new TaskCompletionSource();
+        var allAreSent = new TaskCompletionSource();
+        List<List<int>> batches = [];
+        int[] sizes = [1, .. Enumerable.Repeat(2, 130), 1_000_000, 200_000, 100_000, 3];
+        var batcher = new Batcher<string, int>(size => size, (_, batch) =>
+        {
+            batches.Add(batch);
+            if (batch[^1] == sizes[^1])
+            {
+                allAreSent.SetResult();
+            }
+            return firstIsSent.Task;
+        });
+
+        Array.ForEach(sizes, size => batcher.Add("key", size));
+        firstIsSent.SetResult();
+
+        await allAreSent.Task.WaitAsync(Eventually.DefaultBound);
+        Assert.Equal([1, 128, 2, 1, 1, 2], batches.Select(batch => batch.Count));
+        Assert.Equal(sizes, batches.SelectMany(batch => batch));
+    }
+
+    private bool NamesOwnKey(List<string> command) => command.Exists(argument => argument.Contains(_name, StringComparison.Ordinal));
+}
