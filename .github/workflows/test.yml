@@ -57,5 +57,5 @@ jobs:
         with:
           global-json-file: global.json
       # The runner already has Node.js, for the comparisons with npm packages.
-      - run: eng/setup ${{ matrix.suite == 'orders-peer' && '--postgres' || '' }}
+      - run: eng/setup ${{ (matrix.suite == 'orders-peer' || matrix.suite == 'transactions') && '--postgres' || '' }}
       - run: dotnet run -c Release --project Benchmarks -- ${{ matrix.suite }} --quick

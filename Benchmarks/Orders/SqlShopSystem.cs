@@ -25,19 +25,24 @@ internal sealed class SqlShopSystem : IAsyncDisposable
 
     private string ConnectionString => $"{_postgres.ConnectionString};Database=postgres;SSL Mode=Disable;GSS Encryption Mode=Disable";
 
+    /// <summary>Builds the peer, and returns the path of its program.</summary>
+    public static async Task<string> BuildAsync()
+    {
+        var folder = Path.Combine(Repository.Root, Project);
+        await using var build = ServiceProcess.Start("dotnet", ["build", folder, "-c", "Release", "-v", "q", "--disable-build-servers"]);
+        if (await build.WaitForExitAsync(s_bound) != 0)
+        {
+            throw new InvalidOperationException($"Could not build {Project}:\n{build.Output}");
+        }
+        return Path.Combine(folder, "bin/Release/net10.0/SqlShop.dll");
+    }
+
     /// <summary>Starts the services, with products that never sell out.</summary>
     public async Task StartAsync(int products)
     {
-        var folder = Path.Combine(Repository.Root, Project);
-        await using (var build = ServiceProcess.Start("dotnet", ["build", folder, "-c", "Release", "-v", "q", "--disable-build-servers"]))
-        {
-            if (await build.WaitForExitAsync(s_bound) != 0)
-            {
-                throw new InvalidOperationException($"Could not build {Project}:\n{build.Output}");
-            }
-        }
+        var program = await BuildAsync();
         await _postgres.WaitUntilReadyAsync();
-        await QueryAsync(await File.ReadAllTextAsync(Path.Combine(folder, "schema.sql")));
+        await QueryAsync(await File.ReadAllTextAsync(Path.Combine(Repository.Root, Project, "schema.sql")));
         await QueryAsync($"insert into products select 'P-' || i, 9.90, 1000000 from generate_series(0, {products - 1}) i");
 
         var inventory = ShopServices.NewUrl();
@@ -50,7 +55,7 @@ internal sealed class SqlShopSystem : IAsyncDisposable
         // The services start in turn, because two of them cannot create the same table at the same time.
         foreach (var (role, url) in ((string, string)[])[("inventory", inventory), ("notifications", ShopServices.NewUrl()), ("orders", _orders)])
         {
-            _services.Add(ServiceProcess.StartDotNet(Path.Combine(folder, "bin/Release/net10.0/SqlShop.dll"), environment, [role, "--urls", url]));
+            _services.Add(ServiceProcess.StartDotNet(program, environment, [role, "--urls", url]));
             await _services[^1].WaitHealthyAsync(new Uri($"{url}/health"));
         }
     }

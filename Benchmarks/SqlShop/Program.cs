@@ -1,4 +1,4 @@
-// The shop without Redis. Usage: SqlShop inventory|orders|notifications --urls URL
+// The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain --urls URL
 // Settings: ConnectionStrings:shop, ServiceKey, InventoryUrl, OrdersUrl, PickupFolder.
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
@@ -14,6 +14,7 @@ var role = args[0];
     "inventory" => (Inventory.Configure, Inventory.Map),
     "orders" => (Orders.Configure, Orders.Map),
     "notifications" => (Notifications.Configure, _ => { }),
+    "chain" => (Chain.Configure, Chain.Map),
     _ => throw new ArgumentException($"Unknown role '{role}'."),
 };
 

@@ -5,7 +5,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Benchmarks.Transactions;
 
-/// <summary>Increments a JSON record and publishes an event: in a transaction, or with a hand-written script.</summary>
+/// <summary>Increments JSON records and publishes an event: in a transaction, or with a hand-written script.</summary>
 internal sealed class TransactionClient(string connectionString) : IAsyncDisposable
 {
     private static readonly string s_script
@@ -25,15 +25,21 @@ internal sealed class TransactionClient(string connectionString) : IAsyncDisposa
 
     public IDatabase Database { get; } = ConnectionMultiplexer.Connect(connectionString).GetDatabase();
 
-    public async Task AddAsync(string id)
+    /// <summary>Reads and increments the counters in the given order.</summary>
+    public async Task AddAsync(params string[] ids)
     {
         var runs = 0;
         await Store.TransactAsync(async tx =>
         {
             runs++;
-            var counter = new Counter(((await tx.GetAsync<Counter>(id))?.Value ?? 0) + 1);
-            tx.Set(id, counter);
-            tx.Publish(new Counted(id, counter.Value));
+            var value = 0L;
+            foreach (var id in ids)
+            {
+                var counter = await tx.GetAsync<Counter>(id);
+                value = (counter?.Value ?? 0) + 1;
+                tx.Set(id, new Counter(value));
+            }
+            tx.Publish(new Counted(ids[^1], value));
         });
         for (var known = _maxRuns; runs > known; known = _maxRuns)
         {
@@ -41,11 +47,12 @@ internal sealed class TransactionClient(string connectionString) : IAsyncDisposa
         }
     }
 
-    public Task AddByScriptAsync(string id) => Database.ScriptEvaluateAsync(s_script, [$"bare:{id}", "bare-events"],
-    [
-        "event_id", Guid.CreateVersion7().ToString(), "event_type", "counted", "schema_version", 1,
-        "occurred_at", DateTime.UtcNow.ToString("O"), "id", id,
-    ]);
+    public Task AddByScriptAsync(params string[] ids)
+        => Database.ScriptEvaluateAsync(s_script, ["bare-events", .. ids.Select(id => (RedisKey)$"bare:{id}")],
+        [
+            "event_id", Guid.CreateVersion7().ToString(), "event_type", "counted", "schema_version", 1,
+            "occurred_at", DateTime.UtcNow.ToString("O"), "id", ids[^1],
+        ]);
 
     public async ValueTask DisposeAsync()
     {

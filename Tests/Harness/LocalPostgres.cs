@@ -14,27 +14,41 @@ public sealed class LocalPostgres : IAsyncDisposable
             chown nobody .
             as='setpriv --reuid=nobody --regid=65534 --clear-groups'
         fi
-        $as initdb -D data -U postgres --auth=trust --encoding=UTF8 --no-locale --no-sync || exit
+        if [ -n "$PRIMARY_PORT" ]; then
+            $as pg_basebackup -D data -U postgres -h 127.0.0.1 -p "$PRIMARY_PORT" --write-recovery-conf --checkpoint=fast --no-sync || exit
+        else
+            $as initdb -D data -U postgres --auth=trust --encoding=UTF8 --no-locale --no-sync || exit
+        fi
         exec $as postgres -D data -c listen_addresses=127.0.0.1 -c unix_socket_directories= "$@"
         """;
 
     private readonly TemporaryDirectory _directory = new();
+    private readonly int _port = PortAllocator.Next();
+    private readonly string[] _settings;
     private readonly ServiceProcess _server;
 
     /// <summary>Starts the server.</summary>
     /// <param name="settings">The server's settings, such as <c>fsync=off</c>.</param>
     public LocalPostgres(params string[] settings)
+        : this(settings, primaryPort: null)
     {
-        var port = PortAllocator.Next();
-        ConnectionString = $"Host=127.0.0.1;Port={port};Username=postgres";
-        _server = ServiceProcess.Start("/bin/sh", ["-c", Script, "sh", $"--port={port}", .. settings.Select(setting => $"--{setting}")],
-            name: "PostgreSQL", workingDirectory: _directory.Path);
     }
 
-    public string ConnectionString { get; }
+    private LocalPostgres(string[] settings, int? primaryPort)
+    {
+        _settings = settings;
+        var environment = new Dictionary<string, string?> { ["PRIMARY_PORT"] = $"{primaryPort}" };
+        _server = ServiceProcess.Start("/bin/sh", ["-c", Script, "sh", $"--port={_port}", .. settings.Select(setting => $"--{setting}")],
+            environment, name: "PostgreSQL", workingDirectory: _directory.Path);
+    }
+
+    public string ConnectionString => $"Host=127.0.0.1;Port={_port};Username=postgres";
 
     /// <summary>Waits until the server accepts connections.</summary>
-    public Task WaitUntilReadyAsync() => _server.WaitForOutputAsync("database system is ready to accept connections");
+    public Task WaitUntilReadyAsync() => _server.WaitForOutputAsync("database system is ready to accept");
+
+    /// <summary>Starts a streaming replica of this server, with the same settings. This server must be ready.</summary>
+    public LocalPostgres StartReplica() => new(_settings, _port);
 
     /// <summary>Stops the server, and deletes its data. PostgreSQL stops only after all clients have disconnected.</summary>
     public async ValueTask DisposeAsync()
