@@ -14,8 +14,10 @@ internal static class ChainComparison
         await using var sql = new SqlChain();
         await sql.StartAsync();
 
-        // .NET optimizes the code of both sides during the first warm-up, and both processes keep running.
-        var alone = await CompareAsync("tx.chain", replicas: 0, warmUps: 5);
+        // The earlier rows have warmed up our side. The peer catches up here, and generates its code during the first round.
+        await sql.MeasureAsync(length);
+        await sql.MeasureAsync(length * 4);
+        var alone = await CompareAsync("tx.chain", replicas: 0, warmUps: 4);
         await sql.AddReplicasAsync(2);
         return [.. alone, .. await CompareAsync("tx.chain.replicas", replicas: 2, warmUps: 1)];
 

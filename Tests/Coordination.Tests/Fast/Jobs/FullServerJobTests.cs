@@ -18,8 +18,9 @@ public sealed class FullServerJobTests
             own.ConnectionString, app => app.AddRecurringJob<CleanUp>("clean-up", "0 0 1 1 *", job => job.FreesMemory = true));
         Assert.True(await instance.Jobs.RunNowAsync("clean-up"));
 
-        await Eventually.TrueAsync(async () => (await instance.Jobs.GetAsync("clean-up"))!.History.Count > 0, "the run has ended");
-        Assert.Equal(RecurringJobOutcome.Succeeded, (await instance.Jobs.GetAsync("clean-up"))!.History[0].Outcome);
+        await Eventually.TrueAsync(
+            async () => await instance.Jobs.GetAsync("clean-up") is { History: [{ Outcome: RecurringJobOutcome.Succeeded }] },
+            "the run has succeeded");
         Assert.NotNull(await instance.Store.GetAsync<Progress>("named"));
         Assert.NotNull(await instance.Store.GetAsync<Progress>("repeatable"));
         await Assert.ThrowsAsync<TransactionRejectedException>(() => instance.Store.WriteAsync(tx => tx.Set("other", new Progress(3))));
