@@ -30,6 +30,8 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     /// <summary>Gets the partitions of the types that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
+    public bool HasChanges => commit.HasChanges;
+
     /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
     public void Begin() => s_running.Value = this;
 
@@ -180,7 +182,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
             throw lease.ReportFenceRejection();
         }
         // Writing the same token again would make the concurrent transactions of one holder conflict.
-        if (commit.HasChanges && seen < lease.FencingToken)
+        if (HasChanges && seen < lease.FencingToken)
         {
             // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
             Write(key, Encoding.UTF8.GetBytes(lease.FencingToken.ToString(CultureInfo.InvariantCulture)), TimeSpan.FromDays(30));
