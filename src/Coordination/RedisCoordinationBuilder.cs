@@ -66,15 +66,17 @@ public sealed class RedisCoordinationBuilder
         string group, Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IEventHandler<TEvent>
-    {
-        ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        Services.TryAddScoped<THandler>();
-        if (configure is not null)
-        {
-            Services.Configure(group, configure);
-        }
-        return Configure(options => options.Handlers.Add(new(typeof(TEvent), group, EventRoute.To<TEvent, THandler>)));
-    }
+        => Add<THandler>(new(typeof(TEvent), group, EventRoute.To<TEvent, THandler>), group, configure);
+
+    /// <summary>Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.</summary>
+    /// <typeparam name="TEvent">The event type.</typeparam>
+    /// <typeparam name="THandler">The handler. It may also implement <see cref="IGiveUpHandler{T}"/>.</typeparam>
+    /// <inheritdoc cref="AddHandler" path="/param"/>
+    public RedisCoordinationBuilder AddBatchHandler<TEvent, [DynamicallyAccessedMembers(Constructors)] THandler>(
+        string group, Action<ConsumerGroupOptions>? configure = null)
+        where TEvent : class
+        where THandler : class, IBatchHandler<TEvent>
+        => Add<THandler>(new(typeof(TEvent), group, EventRoute.ToBatches<TEvent, THandler>), group, configure);
 
     /// <summary>
     /// Subscribes a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.
@@ -157,6 +159,19 @@ public sealed class RedisCoordinationBuilder
         _ = cron is null ? null : new CronSchedule(cron, options.TimeZone.Id, name);
         Reserve($"job:{name}").AddKeyedSingleton(Key, new JobDefinition(name, typeof(TJob), cron, options)).TryAddScoped<TJob>();
         return this;
+    }
+
+    private RedisCoordinationBuilder Add<[DynamicallyAccessedMembers(Constructors)] THandler>(
+        HandlerRegistration handler, string group, Action<ConsumerGroupOptions>? configure)
+        where THandler : class
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        Services.TryAddScoped<THandler>();
+        if (configure is not null)
+        {
+            Services.Configure(group, configure);
+        }
+        return Configure(options => options.Handlers.Add(handler));
     }
 
     /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>

@@ -30,6 +30,8 @@ internal sealed class MemoryConsumer(
 
     public int MaxPending => options.MaxPending;
 
+    public int MaxBatchedEvents => options.MaxBatchedEvents;
+
     private StoredStream Stored => state.StreamOf(stream.Name);
 
     public Task CreateAsync(CancellationToken cancellationToken)
@@ -61,6 +63,10 @@ internal sealed class MemoryConsumer(
     public bool HasRoom(int runningInGroup) => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
 
     public EventRoute? RouteOf(StoredEntry entry) => Array.Find(routes, route => route.EventName == entry.EventName);
+
+    /// <summary>Returns the route of an entry that may join a batch, which only a first delivery may; otherwise, null.</summary>
+    public EventRoute? BatchRouteOf(OpenEntry open)
+        => open is { IsRepeated: false, WasHandled: false } && RouteOf(open.Entry) is { IsBatched: true } route ? route : null;
 
     public string? OrderingKeyOf(OpenEntry open)
     {
@@ -96,11 +102,7 @@ internal sealed class MemoryConsumer(
                 open.IsRepeated = failure is not null;
                 if (isSkipped || IsFinished(open, failure))
                 {
-                    group.Open.Remove(open);
-                    if (open is { GivenUp: null, Marks: { } handled })
-                    {
-                        state.ExpireMarks(handled, options.DeduplicationPeriod);
-                    }
+                    Acknowledge(group, open);
                 }
                 else if (open.ProvokedFaults > earlierFaults && RedisFailure.IsOutage(failure))
                 {
@@ -109,6 +111,44 @@ internal sealed class MemoryConsumer(
                 }
             });
         });
+    }
+
+    public void StartBatch(StoredGroup group, List<OpenEntry> batch)
+    {
+        if (batch.Count == 1)
+        {
+            Start(group, batch[0]);
+            return;
+        }
+        batch.ForEach(open => open.IsRunning = true);
+        var work = new RunningWork(state, options.HandlerTimeout);
+        _running[work] = Background.Run(async () =>
+        {
+            RunningWork.Current = work;
+            var isHandled = await TryCallAsync(batch).ConfigureAwait(false);
+            state.Change(() =>
+            {
+                _running.Remove(work);
+                foreach (var open in batch)
+                {
+                    open.IsRunning = false;
+                    open.IsRepeated = !isHandled;
+                    if (isHandled && IsFinished(open, failure: null))
+                    {
+                        Acknowledge(group, open);
+                    }
+                }
+            });
+        });
+    }
+
+    private void Acknowledge(StoredGroup group, OpenEntry open)
+    {
+        group.Open.Remove(open);
+        if (open is { GivenUp: null, Marks: { } handled })
+        {
+            state.ExpireMarks(handled, options.DeduplicationPeriod);
+        }
     }
 
     /// <summary>Leaves the unfinished entries to the other instances, which do not know when their retries are due.</summary>
@@ -136,16 +176,7 @@ internal sealed class MemoryConsumer(
         var entry = open.Entry;
         try
         {
-            var context = new EventContext(StreamFields.Find(entry.Fields, StreamFields.RawEventId)!)
-            {
-                OccurredAt = StreamFields.OccurredAtOf(entry.Id, entry.Fields),
-                DeliveryCount = open.Deliveries,
-                Headers = StreamFields.HeadersOf(entry.Fields),
-                Group = options.Group,
-                Epoch = open.Epoch,
-                Stream = entry.Key,
-                EntryId = entry.Id,
-            };
+            var context = ContextOf(open);
             using var last = new Delivery(marks, stream.Name, context, options, logger);
             if (open.GivenUp is not null && await last.TryResumeAsync(_drained.Token).ConfigureAwait(false))
             {
@@ -161,12 +192,12 @@ internal sealed class MemoryConsumer(
             {
                 Event = route.Decode(entry.Fields),
                 IsGivingUp = open.GivenUp is not null,
-                IsRepeated = open.IsRepeated,
+                IsRepeated = open.IsRepeated || route.IsBatched,
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             };
             var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
                 : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
-            await options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token).ConfigureAwait(false);
+            await CallAsync(handlerAsync, delivery).ConfigureAwait(false);
             open.Marks ??= delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             return null;
         }
@@ -175,6 +206,47 @@ internal sealed class MemoryConsumer(
             return e is StreamDecodeException && open.GivenUp is not null ? null : e;
         }
     }
+
+    /// <summary>Calls a batch handler. Returns false if each entry must be delivered again by itself.</summary>
+    private async Task<bool> TryCallAsync(List<OpenEntry> batch)
+    {
+        try
+        {
+            var route = RouteOf(batch[0].Entry)!;
+            // This throws if an ordering key could not be determined.
+            batch.ForEach(open => _ = open.OrderingKey!.Value);
+            var deliveries = batch.ConvertAll(open => new Delivery(marks, stream.Name, ContextOf(open), options, logger)
+            {
+                Event = route.Decode(open.Entry.Fields),
+                FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
+            });
+            var isHandled = await BatchDelivery.RunAsync(deliveries, route, CallAsync, _drained.Token).ConfigureAwait(false);
+            foreach (var (open, delivery) in batch.Zip(deliveries))
+            {
+                open.Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null;
+            }
+            return isHandled;
+        }
+        catch (Exception e)
+        {
+            BatchDelivery.LogFailure(logger, e, options.Group, stream.Name, batch.Count);
+            return false;
+        }
+    }
+
+    private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery)
+        => options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token);
+
+    private EventContext ContextOf(OpenEntry open) => new(StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
+    {
+        OccurredAt = StreamFields.OccurredAtOf(open.Entry.Id, open.Entry.Fields),
+        DeliveryCount = open.Deliveries,
+        Headers = StreamFields.HeadersOf(open.Entry.Fields),
+        Group = options.Group,
+        Epoch = open.Epoch,
+        Stream = open.Entry.Key,
+        EntryId = open.Entry.Id,
+    };
 
     /// <summary>Returns a function that loses the reply to one write. Each attempt gets one write further than the previous one.</summary>
     private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)

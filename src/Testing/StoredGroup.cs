@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Streams.Consuming;
 
 namespace AspireRedis.Testing;
 
@@ -123,12 +124,26 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         foreach (var open in backlog.TakeWhile(_ => reader.HasRoom(Consumers.Sum(consumer => consumer.Running.Count))))
         {
             var hasTurn = reader.OrderingKeyOf(open) is not { } key || keysInUse.Add(key);
-            if (hasTurn && !open.IsRunning && open.RetryAt <= state.Now)
+            if (!hasTurn || open.IsRunning || open.RetryAt > state.Now)
+            {
+                continue;
+            }
+            if (reader.BatchRouteOf(open) is not { } route)
             {
                 reader.Start(this, open);
             }
+            else if (!backlog.Any(other => other.IsRunning && reader.BatchRouteOf(other) == route))
+            {
+                reader.StartBatch(this, NextBatch(reader, route, backlog));
+            }
         }
     }
+
+    /// <summary>Returns the entries for a batch handler. As in production, those with the same key follow each other.</summary>
+    private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
+        => [.. backlog.GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
+            .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
+            .Take(reader.MaxBatchedEvents)];
 
     /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
     private void Read()

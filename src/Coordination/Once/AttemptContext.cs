@@ -12,7 +12,8 @@ public abstract record AttemptContext
     internal UnitOfWork? Work { private get; init; }
 
     private protected UnitOfWork Attempt => Work ?? throw new InvalidOperationException(
-        "This context was not created by the library, so it cannot write. To test a handler or a job, use UseInMemoryRedis.");
+        "This context cannot write, because it belongs to a batch or was not created by the library. In a batch handler, use "
+        + "batch.CommitAsync. To test a handler or a job, use UseInMemoryRedis.");
 
     /// <summary>Runs a named write: a transaction that takes effect once for this event, or for this occurrence of a job.</summary>
     /// <remarks>

@@ -33,6 +33,9 @@ internal class UnitOfWork : IDisposable
     public virtual string Remedy => "A job can run again, so each write must say whether it repeats. Use context.OnceAsync(name, ...) "
         + "for a write that happens once for each occurrence, or set IsRepeatable in the options if it may happen in each attempt.";
 
+    /// <summary>Gets or sets the advice for a write outside the home partition, which then throws; null to allow such writes.</summary>
+    public string? OtherPartitionRemedy { get; set; }
+
     /// <summary>Gets the lease that each write in the lease's own partition checks; null if there is none.</summary>
     public ILease? Fence { get; init; }
 
@@ -48,8 +51,8 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets or sets a value indicating whether this attempt has tried to commit a change.</summary>
     public bool MayHaveWritten { get; set; }
 
-    /// <summary>Gets a value indicating whether this attempt has found marks, or has tried to write one.</summary>
-    public bool MayHaveMarks { get; private set; }
+    /// <summary>Gets or sets a value indicating whether this attempt has found marks, or has tried to write one.</summary>
+    public bool MayHaveMarks { get; set; }
 
     /// <summary>Gets a value indicating whether the home hash is known to be closed, and to be the only one.</summary>
     protected bool IsClosedAtHome { get; private set; }
@@ -151,6 +154,10 @@ internal class UnitOfWork : IDisposable
         {
             IsClosedAtHome |= outcome.IsClosed;
             return outcome.IsApplied;
+        }
+        if (OtherPartitionRemedy is { } remedy)
+        {
+            throw new PartitionException($"Nothing was written, because the commit uses {chosen} instead of {Marks.Keys.Home}. {remedy}");
         }
         if (await Marks.RecordPartitionAsync(field, chosen, cancellationToken).ConfigureAwait(false) is not { } recorded)
         {

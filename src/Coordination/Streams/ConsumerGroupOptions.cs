@@ -25,7 +25,8 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets the maximum number of entries per read. If entries are large, a read returns fewer of them, so that waiting entries use
-    /// only about 4 MB of memory. Default 100, at most 10,000.
+    /// only about 4 MB of memory. An <see cref="IBatchHandler{T}"/> gets up to this many events, but never more than 1,000. Default 100, at
+    /// most 10,000.
     /// </summary>
     public int BatchSize { get; set; } = 100;
 
@@ -125,6 +126,9 @@ public class ConsumerGroupOptions
     /// for an earlier entry with the same ordering key. Each partition has its own limit. Default 25,000.
     /// </summary>
     public int MaxPending { get; set; } = 25_000;
+
+    // The marks of a batch count towards the changes that a transaction may make.
+    internal int MaxBatchedEvents => Math.Min(BatchSize, 1000);
 
     internal void Validate()
     {

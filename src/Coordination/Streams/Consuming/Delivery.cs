@@ -34,7 +34,7 @@ internal sealed class Delivery : UnitOfWork
 
     public override string Remedy => "An event can be delivered again, so each write of its handler must say whether it repeats. Use "
         + "context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write that happens once. Set "
-        + "IsRepeatable in the options if it may happen in each attempt.";
+        + "IsRepeatable in the options if it may happen in each attempt. A batch handler uses batch.CommitAsync(...).";
 
     // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
     protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;

@@ -5,7 +5,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>
 /// Distributes entries to a limited number of workers. If entries are ordered, only the first entry of each key is handled or retried.
-/// Later entries with the same key are parked until the first one is finished.
+/// Later entries with the same key are parked until the first one is finished. Each batch handler has one more worker, whose batches also
+/// include parked entries.
 /// </summary>
 internal sealed class Dispatcher(
     GroupContext group, InFlightEntries inFlight, EventProcessor processor, Acknowledger acknowledger, RetrySchedule retries)
@@ -14,6 +15,9 @@ internal sealed class Dispatcher(
     private readonly Channel<InFlightEntry> _ready = Channel.CreateBounded<InFlightEntry>(group.Options.BatchSize);
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Queue<InFlightEntry>> _parked = new(StringComparer.Ordinal);
+
+    private readonly Dictionary<string, BatchQueue> _batchQueues
+        = processor.BatchedTypes.ToDictionary(type => type, _ => new BatchQueue(group.Options.BatchSize));
 
     /// <summary>
     /// Adds entries, and waits while the queue is full. If the call is cancelled, the remaining entries stay in flight until the consumer
@@ -29,21 +33,38 @@ internal sealed class Dispatcher(
 
     /// <remarks>Parking never waits for room, because the caller may hold the very entry that the parked ones are waiting for.</remarks>
     public ValueTask AddAsync(InFlightEntry entry, CancellationToken cancellationToken)
-        => !group.IsOrdered || entry.HasTurn || IsItsTurn(entry) ? _ready.Writer.WriteAsync(entry, cancellationToken) : default;
+    {
+        if (group.IsOrdered && !entry.HasTurn && !IsItsTurn(entry))
+        {
+            return default;
+        }
+        return BatchQueueOf(entry)?.AddAsync(entry, cancellationToken) ?? _ready.Writer.WriteAsync(entry, cancellationToken);
+    }
 
     /// <summary>Ends the turn of an entry that is no longer in flight, and queues the next entry with the same key.</summary>
     public ValueTask EndTurnAsync(InFlightEntry entry, CancellationToken cancellationToken)
         => Next(entry) is { } next ? AddAsync(next, cancellationToken) : ValueTask.CompletedTask;
 
     /// <summary>Marks the queue as complete. The workers finish the entries that they have started, and then end.</summary>
-    public void Complete() => _ready.Writer.TryComplete();
+    public void Complete()
+    {
+        _ready.Writer.TryComplete();
+        foreach (var queue in _batchQueues.Values)
+        {
+            queue.Complete();
+        }
+    }
 
     /// <summary>Runs the workers until <see cref="Complete"/> is called.</summary>
     /// <param name="stopping">A token that, when cancelled, stops the workers from taking more entries. These entries stay in
     /// flight.</param>
     /// <param name="drained">A token that cancels the running handlers.</param>
     public Task RunAsync(CancellationToken stopping, CancellationToken drained)
-        => Task.WhenAll(Enumerable.Range(0, group.Options.MaxConcurrency).Select(_ => WorkAsync(stopping, drained)));
+    {
+        var workers = Enumerable.Range(0, group.Options.MaxConcurrency).Select(_ => WorkAsync(stopping, drained));
+        var batchWorkers = _batchQueues.Values.Select(queue => WorkOnBatchesAsync(queue, stopping, drained));
+        return Task.WhenAll(workers.Concat(batchWorkers));
+    }
 
     private async Task WorkAsync(CancellationToken stopping, CancellationToken drained)
     {
@@ -52,14 +73,8 @@ internal sealed class Dispatcher(
         await foreach (var entry in _ready.Reader.ReadAllAsync(CancellationToken.None).ConfigureAwait(false))
         {
             InFlightEntry? next = entry;
-            while (next is not null && !stopping.IsCancellationRequested)
+            while (next is not null && !TryQueueForBatch(next) && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
             {
-                var waiting = group.Handlers.WaitAsync(stopping);
-                await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!waiting.IsCompletedSuccessfully)
-                {
-                    break;
-                }
                 try
                 {
                     next = await HandleAsync(next, stopping, drained).ConfigureAwait(false);
@@ -70,6 +85,92 @@ internal sealed class Dispatcher(
                 }
             }
         }
+    }
+
+    /// <summary>Handles one batch at a time. The entries that arrive in the meantime form the next one.</summary>
+    private async Task WorkOnBatchesAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        while (await queue.WaitAsync().ConfigureAwait(false) && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+        {
+            List<InFlightEntry> successors;
+            try
+            {
+                successors = await HandleBatchAsync(queue, stopping, drained).ConfigureAwait(false);
+            }
+            finally
+            {
+                group.Handlers.Release();
+            }
+            foreach (var entry in successors.Where(entry => !TryQueueForBatch(entry)))
+            {
+                // This fails only if the consumer is stopping. It then releases the entry.
+                await _ready.Writer.WriteAsync(entry, stopping).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    /// <summary>Handles the waiting entries together or, if that fails, one at a time. Returns the entries that now have the turn.</summary>
+    private async Task<List<InFlightEntry>> HandleBatchAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
+    {
+        List<InFlightEntry> batch = [];
+        List<InFlightEntry> firstOfEachKey = [];
+        while (batch.Count < group.Options.MaxBatchedEvents && queue.Take() is { } first)
+        {
+            firstOfEachKey.Add(first);
+            batch.Add(first);
+            batch.AddRange(ParkedBehind(first, queue, group.Options.MaxBatchedEvents - batch.Count));
+        }
+        var isHandled = batch.Count > 1 && await processor.TryProcessBatchAsync(batch, stopping, drained).ConfigureAwait(false);
+        batch.ForEach(entry => entry.WasInBatch = true);
+
+        List<InFlightEntry> successors = [];
+        foreach (var first in firstOfEachKey)
+        {
+            var next = first;
+            while (next is { WasInBatch: true } && (isHandled || !stopping.IsCancellationRequested))
+            {
+                next = await (isHandled ? AcknowledgeAsync(next) : HandleAsync(next, stopping, drained)).ConfigureAwait(false);
+            }
+            if (next is not null)
+            {
+                successors.Add(next);
+            }
+        }
+        return successors;
+    }
+
+    /// <summary>Returns the entries with the same key that can follow an entry in its batch. They stay parked.</summary>
+    private List<InFlightEntry> ParkedBehind(InFlightEntry first, BatchQueue queue, int maxCount)
+    {
+        lock (_lock)
+        {
+            return first.HasTurn ? [.. _parked[first.Key!].Take(maxCount).TakeWhile(entry => BatchQueueOf(entry) == queue)] : [];
+        }
+    }
+
+    private BatchQueue? BatchQueueOf(InFlightEntry entry)
+        => _batchQueues.Count > 0 && processor.BatchRouteOf(entry) is { } route ? _batchQueues[route.EventName] : null;
+
+    private bool TryQueueForBatch(InFlightEntry entry)
+    {
+        var queue = BatchQueueOf(entry);
+        queue?.AddParked(entry);
+        return queue is not null;
+    }
+
+    /// <summary>Waits until the instance may run one more handler. Returns false if the consumer is stopping.</summary>
+    private async ValueTask<bool> TryStartHandlerAsync(CancellationToken stopping)
+    {
+        var waiting = group.Handlers.WaitAsync(stopping);
+        await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return waiting.IsCompletedSuccessfully;
+    }
+
+    private async ValueTask<InFlightEntry?> AcknowledgeAsync(InFlightEntry entry)
+    {
+        await acknowledger.AddAsync(entry).ConfigureAwait(false);
+        return Next(entry);
     }
 
     /// <summary>
@@ -92,8 +193,7 @@ internal sealed class Dispatcher(
         switch (outcome)
         {
             case EntryOutcome.Handled or EntryOutcome.Skipped:
-                await acknowledger.AddAsync(entry).ConfigureAwait(false);
-                return Next(entry);
+                return await AcknowledgeAsync(entry).ConfigureAwait(false);
             case EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred:
                 retries.Add(entry, outcome);
                 group.Signal(ConsumerSignal.RetryScheduled);

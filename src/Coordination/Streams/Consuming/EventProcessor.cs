@@ -25,7 +25,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private static readonly RedisScript s_release = RedisScript.Load<EventProcessor>("release-unstarted");
     private static readonly RedisScript s_setCount = RedisScript.Load<EventProcessor>("set-delivery-count", repeatable: true);
 
-    // Metrics of handlers. To add one, create its instrument here and record it in ProcessAsync.
+    // Metrics of handlers. To add one, create its instrument here and use it in Record.
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "messaging.process.duration", "Duration of processing operation.");
 
@@ -43,7 +43,10 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     // gap between two such entries. The gap must be longer than MinIdle, because postponed entries are redelivered at that interval.
     private (DateTimeOffset First, DateTimeOffset Last) _newerVersions;
 
-    /// <summary>Handles one delivery of an entry. All handler calls go through this method.</summary>
+    /// <summary>Gets the names of the event types that have a batch handler.</summary>
+    public IEnumerable<string> BatchedTypes => routes.Where(route => route.IsBatched).Select(route => route.EventName);
+
+    /// <summary>Handles one delivery of an entry.</summary>
     /// <param name="entry">The entry.</param>
     /// <param name="stopping">A token that ends the wait before a handler.</param>
     /// <param name="drained">A token that cancels the handler.</param>
@@ -62,14 +65,48 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         {
             group.Clear(Work);
         }
-
-        var duration = group.Clock.GetElapsedTime(started);
-        var tags = group.Tags;
-        tags.Add("redis.stream.outcome", Name(outcome));
-        s_handled.Add(1, tags);
-        s_duration.Record(duration.TotalSeconds, tags);
-        activity?.SetTag("redis.stream.outcome", Name(outcome));
+        Record(outcome, count: 1, started, activity);
         return outcome;
+    }
+
+    /// <summary>Returns the route of an entry that may join a batch; otherwise, null.</summary>
+    /// <remarks>Only a first delivery may join one. Any other entry could be the cause of an earlier failure or crash.</remarks>
+    public EventRoute? BatchRouteOf(InFlightEntry entry)
+    {
+        var isNew = entry is { WasInBatch: false, KeyFailure: null, Count.Value: 1 } && !IsRepeated(entry);
+        return isNew && RouteOf(entry) is { IsBatched: true } route ? route : null;
+    }
+
+    /// <summary>Handles entries with one call of their batch handler. A failure counts against none of them.</summary>
+    /// <returns>true if all entries can be acknowledged; false if each must be processed by itself.</returns>
+    public async Task<bool> TryProcessBatchAsync(List<InFlightEntry> entries, CancellationToken stopping, CancellationToken drained)
+    {
+        var started = group.Clock.GetTimestamp();
+        using var activity = CoordinationDiagnostics.ActivitySource.HasListeners() ? StartActivity(entries) : null;
+        var isHandled = false;
+        entries.ForEach(entry => entry.HasStarted = true);
+        try
+        {
+            isHandled = await HandleBatchAsync(entries, stopping, drained).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            activity.Fail(e);
+            BatchDelivery.LogFailure(group.Logger, e, group.Options.Group, group.Stream, entries.Count);
+        }
+        if (isHandled)
+        {
+            group.Clear(Work);
+            Record(EntryOutcome.Handled, entries.Count, started, activity);
+            return true;
+        }
+        foreach (var entry in entries)
+        {
+            entry.HasStarted = false;
+            // The handler may have changed the object.
+            entry.Value = null;
+        }
+        return false;
     }
 
     /// <summary>
@@ -89,6 +126,10 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             return null;
         }
     }
+
+    /// <summary>Returns true for a retry, a takeover or a requeue.</summary>
+    private static bool IsRepeated(InFlightEntry entry)
+        => entry.LastOfBatch is null || !StreamFields.Find(entry.Fields, StreamFields.RawOnlyFor).IsNull;
 
     private static ActivityContext ProducerOf(InFlightEntry entry)
         => ActivityContext.TryParse(StreamFields.Find(entry.Fields, StreamFields.RawTraceParent),
@@ -110,6 +151,28 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         return activity;
     }
 
+    /// <summary>Starts the span of a batch. It has many producers, so it begins its own trace, and links to theirs.</summary>
+    private Activity? StartActivity(List<InFlightEntry> batch)
+    {
+        var links = batch.Select(ProducerOf).Where(producer => producer != default).Select(producer => new ActivityLink(producer));
+        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            ActivityKind.Consumer, default, group.Tags, links, name: $"process {group.Part.Stream}");
+        activity?.SetTag("messaging.operation.type", "process");
+        activity?.SetTag("messaging.operation.name", "XREADGROUP");
+        activity?.SetTag("messaging.client.id", group.Consumer);
+        activity?.SetTag("messaging.batch.message_count", batch.Count);
+        return activity;
+    }
+
+    private void Record(EntryOutcome outcome, int count, long started, Activity? activity)
+    {
+        var tags = group.Tags;
+        tags.Add("redis.stream.outcome", Name(outcome));
+        s_handled.Add(count, tags);
+        s_duration.Record(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
+        activity?.SetTag("redis.stream.outcome", Name(outcome));
+    }
+
     private static string Name(EntryOutcome outcome) => outcome switch
     {
         EntryOutcome.Handled => "handled",
@@ -126,6 +189,35 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
         // An entry without a type was not written by this library. The first route then explains why it cannot be read.
         => StreamFields.Find(entry.Fields, StreamFields.RawEventType) is { IsNull: false } name
             ? routes.ElementAtOrDefault(Array.IndexOf(_eventNames, name)) : routes[0];
+
+    private async Task<bool> HandleBatchAsync(List<InFlightEntry> entries, CancellationToken stopping, CancellationToken drained)
+    {
+        var route = RouteOf(entries[0])!;
+        var deliveries = entries.ConvertAll(entry => DeliveryOf(entry, route, isInBatch: true));
+        using var permit = group.Limits is { } limits ? await limits.AcquireAsync(stopping).ConfigureAwait(false) : null;
+        var durability = await confirmer.DurabilityAsync(drained).ConfigureAwait(false);
+        if (durability != Durability.Memory)
+        {
+            var confirming = entries.Select(entry => confirmer.ConfirmAsync(entry, durability, drained));
+            var exists = await Task.WhenAll(confirming).ConfigureAwait(false);
+            if (exists.Contains(false))
+            {
+                return false;
+            }
+        }
+        var startedAt = group.Clock.GetUtcNow();
+        if (!await BatchDelivery.RunAsync(deliveries, route, (handler, first) => CallAsync(handler, first, drained), drained)
+            .ConfigureAwait(false))
+        {
+            return false;
+        }
+        foreach (var (entry, delivery) in entries.Zip(deliveries))
+        {
+            StreamMetrics.DeliveryDuration.Record(Math.Max(0, (startedAt - delivery.Context.OccurredAt).TotalSeconds), group.Tags);
+            Handled(entry, delivery);
+        }
+        return true;
+    }
 
     private async ValueTask<EntryOutcome> HandleAsync(
         InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
@@ -271,7 +363,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     };
 
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event.</exception>
-    private Delivery DeliveryOf(InFlightEntry entry, EventRoute route)
+    private Delivery DeliveryOf(InFlightEntry entry, EventRoute route, bool isInBatch = false)
     {
         var context = ContextOf(entry) with
         {
@@ -283,7 +375,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             Event = entry.Value ??= route.Decode(entry.Fields),
             Fence = group.Fence?.Lease,
             IsGivingUp = entry.Count.IsGivenUp,
-            IsRepeated = entry.LastOfBatch is null || !StreamFields.Find(entry.Fields, StreamFields.RawOnlyFor).IsNull,
+            // A batch handler never gets a handled event. A larger batch looks for the marks of all its events at once.
+            IsRepeated = route.IsBatched ? !isInBatch : IsRepeated(entry),
         };
     }
 

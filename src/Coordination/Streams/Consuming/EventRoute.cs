@@ -13,22 +13,56 @@ internal sealed record EventRoute(
     string EventName, Func<NameValueEntry[], object> Decode, Func<object, string?>? OrderingKeyOf,
     Func<Delivery, CancellationToken, Task> HandleAsync, Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
 {
+    /// <summary>Gets the function that calls an <see cref="IBatchHandler{T}"/>; null if the handler takes single events.</summary>
+    public Func<BatchDelivery, CancellationToken, Task>? HandleBatchAsync { get; private init; }
+
+    public bool IsBatched => HandleBatchAsync is not null;
+
     /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>
     public static EventRoute To<T, THandler>(EventType type, IServiceScopeFactory scopes)
         where T : class
         where THandler : IEventHandler<T>
     {
-        return new(type.Name, type.Decode, type.OrderingKeyOf,
-            (delivery, token) => RunAsync(delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token)),
-            !typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>)) ? null : (delivery, reason, token) => RunAsync(
-                delivery, handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync((T)delivery.Event!, delivery.Context, reason, token)));
+        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes));
 
-        async Task RunAsync(Delivery delivery, Func<THandler, Task> callAsync)
+        Task HandleAsync(Delivery delivery, CancellationToken token)
+            => RunAsync<THandler>(scopes, delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token));
+    }
+
+    /// <summary>Creates a route to a batch handler, which gets a single delivery as a batch of one.</summary>
+    public static EventRoute ToBatches<T, THandler>(EventType type, IServiceScopeFactory scopes)
+        where T : class
+        where THandler : IBatchHandler<T>
+    {
+        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleOneAsync, GiveUpOf<T, THandler>(scopes))
         {
-            using var work = delivery.Enter();
-            var scope = scopes.CreateAsyncScope();
-            await using var disposal = scope.ConfigureAwait(false);
-            await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
+            HandleBatchAsync = HandleAsync,
+        };
+
+        Task HandleOneAsync(Delivery delivery, CancellationToken token) => HandleAsync(new BatchDelivery([delivery]), token);
+
+        Task HandleAsync(BatchDelivery batch, CancellationToken token)
+            => RunAsync<THandler>(scopes, batch.First, handler => handler.HandleAsync(new EventBatch<T>(batch), token));
+    }
+
+    private static Func<Delivery, string, CancellationToken, Task>? GiveUpOf<T, THandler>(IServiceScopeFactory scopes)
+        where T : class
+        where THandler : notnull
+    {
+        if (!typeof(THandler).IsAssignableTo(typeof(IGiveUpHandler<T>)))
+        {
+            return null;
         }
+        return (delivery, reason, token) => RunAsync<THandler>(scopes, delivery,
+            handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync((T)delivery.Event!, delivery.Context, reason, token));
+    }
+
+    private static async Task RunAsync<THandler>(IServiceScopeFactory scopes, Delivery delivery, Func<THandler, Task> callAsync)
+        where THandler : notnull
+    {
+        using var work = delivery.Enter();
+        var scope = scopes.CreateAsyncScope();
+        await using var disposal = scope.ConfigureAwait(false);
+        await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
     }
 }

@@ -68,6 +68,9 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets whether this is the first unfinished entry of its key, which may be handled now.</summary>
     public bool HasTurn { get; set; }
 
+    /// <summary>Gets or sets whether the entry has been passed to a batch handler. Any further delivery contains only this entry.</summary>
+    public bool WasInBatch { get; set; }
+
     /// <summary>Gets or sets whether this delivery has begun, so that it is not released when the consumer stops.</summary>
     public bool HasStarted { get; set; }
 
