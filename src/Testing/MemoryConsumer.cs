@@ -176,7 +176,7 @@ internal sealed class MemoryConsumer(
         }
     }
 
-    /// <summary>Returns a function that loses the reply to one write. Each attempt gets one write further than the previous one.</summary>
+    /// <summary>Returns a function that loses the reply to one write. Each attempt completes one more write than the previous one.</summary>
     private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)
     {
         var writesLeft = open.ProvokedFaults + 1;

@@ -39,7 +39,7 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public int Interruptions { get; set; }
 
-    /// <summary>Gets or sets the number of attempts that <see cref="InMemoryRedis.FailAfterEachWrite"/> has made fail.</summary>
+    /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }
 
     public (string Reason, Exception Cause, long Deliveries)? GivenUp { get; set; }

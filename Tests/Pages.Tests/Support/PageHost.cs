@@ -48,7 +48,7 @@ internal sealed class PageHost : IAsyncDisposable
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
         builder.Configuration["ConnectionStrings:redis"] = connectionString ?? servers!.ConnectionString;
-        // The output folder has the appsettings.json of the AppHost, whose host filter would answer before the page does.
+        // The output folder has the appsettings.json of the AppHost, whose host filter would reject these requests first.
         builder.Configuration["AllowedHosts"] = "*";
         builder.Configuration["urls"] = "http://127.0.0.1:0";
         var audit = new LogLines();

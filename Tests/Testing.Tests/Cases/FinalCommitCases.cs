@@ -361,7 +361,7 @@ public abstract class FinalCommitCases : TestHosts
     /// <summary>Runs assertions as soon as the background work is done.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
 
-    /// <summary>Lets the window for duplicates pass.</summary>
+    /// <summary>Advances time past the deduplication period.</summary>
     protected abstract Task PassWindowAsync();
 
     protected abstract Task AssertNoMarksAsync();

@@ -12,7 +12,7 @@ public static class IdempotencyEndpointExtensions
     /// <see cref="IIdempotentRequest.CommitAsync"/>. GET, HEAD and OPTIONS requests are not affected.
     /// </remarks>
     /// <param name="builder">The endpoint or group. It uses the first deployment that <c>AddRedisCoordination</c> has added.</param>
-    /// <param name="configure">Configures the options, which replace those of an enclosing group; null for the defaults.</param>
+    /// <param name="configure">Configures the options; null for the defaults. They replace the options of a route group.</param>
     /// <exception cref="ArgumentOutOfRangeException">An option is out of range.</exception>
     public static TBuilder RequireIdempotencyKey<TBuilder>(this TBuilder builder, Action<IdempotencyOptions>? configure = null)
         where TBuilder : IEndpointConventionBuilder

@@ -25,7 +25,7 @@ internal sealed class RequestAttempt(
     private volatile bool _isPassingThrough;
     private bool _isEnding;
 
-    /// <summary>Returns the response with which an earlier attempt has ended the request; null if there is none.</summary>
+    /// <summary>Returns the final response of an earlier attempt; null if there is none.</summary>
     public async Task<IResult?> FindEarlierResponseAsync()
     {
         if (claim!.IsFirstAttempt)

@@ -15,7 +15,7 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
 {
     public static StoredResponse Gone { get; } = new(StatusCodes.Status410Gone, [], null);
 
-    /// <summary>Gets the durability that the final commit has asked for; null for the default.</summary>
+    /// <summary>Gets the durability requested by the final commit; null for the default.</summary>
     public Durability? Durability { get; init; }
 
     /// <summary>Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.</summary>

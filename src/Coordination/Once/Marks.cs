@@ -205,7 +205,7 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     private void WriteField(IRawTransaction tx, string partition, string field, string chosen, byte[] result)
         => tx.Write(keys.FieldIn(partition, field), [.. Encoding.UTF8.GetBytes(chosen), .. result], null);
 
-    /// <summary>Writes the state of the home hash, but only if it changes. Otherwise, concurrent named writes would conflict.</summary>
+    /// <summary>Writes the new state. An unchanged state is not written, because concurrent named writes would conflict.</summary>
     private void Advance(IRawTransaction tx, MarkState state, MarkPhase phase, string? otherPartition)
     {
         var next = phase > state.Phase ? state with { Phase = phase } : state;

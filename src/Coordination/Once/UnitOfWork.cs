@@ -89,7 +89,7 @@ internal class UnitOfWork : IDisposable
         return WriteAsync(Marks.NamePrefix + name, WithoutResult(function), options, cancellationToken);
     }
 
-    /// <summary>Runs the final commit, and stores the bytes that its function returns. After an exception, it may be tried again.</summary>
+    /// <summary>Runs the final commit, and stores the bytes that its function returns. If it throws, the caller can retry.</summary>
     /// <returns>true if this call has committed; false if the work had already finished.</returns>
     public async Task<bool> CommitAsync(
         Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)

@@ -99,7 +99,7 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <param name="transaction">The function. If it throws, nothing is committed.</param>
     /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
-    /// <returns>true if this call has committed; false if the event was already handled, so that nothing has changed.</returns>
+    /// <returns>true if this call committed; false if the event was already handled, in which case nothing changed.</returns>
     /// <exception cref="PartitionException">An earlier run of the function chose another partition, and did not commit.</exception>
     /// <exception cref="InvalidOperationException">The delivery has ended, or has already made its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.

@@ -6,7 +6,7 @@ using static AspireRedis.Coordination.Tests.Support.JobScene;
 
 namespace AspireRedis.Coordination.Tests.Fast.Jobs;
 
-/// <summary>Checks at which times a job runs.</summary>
+/// <summary>Tests when a job runs.</summary>
 public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     private static readonly TimeZoneInfo s_berlin = TimeZoneInfo.FindSystemTimeZoneById("Europe/Berlin");

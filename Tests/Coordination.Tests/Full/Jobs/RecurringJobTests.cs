@@ -4,7 +4,7 @@ using static AspireRedis.Coordination.Tests.Support.JobScene;
 
 namespace AspireRedis.Coordination.Tests.Full.Jobs;
 
-/// <summary>Checks at which times a job runs.</summary>
+/// <summary>Tests when a job runs.</summary>
 public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]

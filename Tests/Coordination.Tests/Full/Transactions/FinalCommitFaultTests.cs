@@ -4,7 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Full.Transactions;
 
-/// <summary>Tests final commits and named writes that the primary has applied, but its replicas have not acknowledged.</summary>
+/// <summary>Tests final commits and named writes that are on the primary but not on its replicas.</summary>
 public sealed class FinalCommitFaultTests
 {
     [Fact]

@@ -27,7 +27,7 @@ internal sealed record Call(int Number, int Attempt, CallKind Kind, string Name,
 {
     public int EndedAt { get; set; }
 
-    /// <summary>Gets or sets what the call has returned; null if it has thrown, or if it does not return whether it was applied.</summary>
+    /// <summary>Gets or sets whether the write was applied; null if the call threw or does not report this.</summary>
     public bool? IsApplied { get; set; }
 
     public string? Failure { get; set; }

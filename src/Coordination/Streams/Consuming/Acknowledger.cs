@@ -97,7 +97,7 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
         }
     }
 
-    /// <summary>Acknowledges entries, and lets their marks expire from the same moment.</summary>
+    /// <summary>Acknowledges entries, and starts the deduplication period of their <see cref="Marks"/>.</summary>
     private Task AcknowledgeAsync(List<InFlightEntry> entries, DedicatedConnection commands)
     {
         var ids = entries.ConvertAll(entry => (RedisValue)entry.Id);
