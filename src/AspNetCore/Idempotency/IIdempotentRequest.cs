@@ -37,7 +37,7 @@ public interface IIdempotentRequest
     /// <param name="transaction">The function, as for <see cref="IRedisStore"/>.</param>
     /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. The write may still take effect.</param>
-    /// <returns>true if this call has applied the write; false if an earlier one has, or if the request has already ended.</returns>
+    /// <returns>true if this call applied the write; false if an earlier call did, or if the request has already ended.</returns>
     /// <exception cref="InvalidOperationException">
     /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a response.
     /// </exception>

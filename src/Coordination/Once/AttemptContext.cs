@@ -23,7 +23,7 @@ public abstract record AttemptContext
     /// <param name="transaction">The function. If it throws, nothing is committed, and the name remains unused.</param>
     /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
-    /// <returns>true if this call has applied the write; false if an earlier call has, or if the work has already finished.</returns>
+    /// <returns>true if this call applied the write; false if an earlier call did, or if the work has already finished.</returns>
     /// <exception cref="ArgumentException">The name is empty or too long, or the options declare the write repeatable.</exception>
     /// <exception cref="PartitionException">An earlier run of the function chose another partition, and did not commit.</exception>
     /// <exception cref="InvalidOperationException">The attempt has ended, or has already made its final commit.</exception>
