@@ -33,7 +33,7 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
         builder.Services.Configure<DurableWriterOptions>(options => options.Replicas = Math.Max(1, replicas));
         builder.Services.AddRedisCoordinationCore()
             .Configure(options => options.Durability = replicas == 0 ? Durability.Memory : Durability.Replica)
-            .AddHandler<Counted, TotalHandler>(Group);
+            .AddBatchHandler<Counted, TotalHandler>(Group);
         var chain = new RedisChain(redis, builder.Build());
         await chain.PrepareAsync();
         return chain;
@@ -101,12 +101,16 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
 
     private sealed record Total(long Value);
 
-    private sealed class TotalHandler : ITransactionalHandler<Counted>
+    private sealed class TotalHandler : IBatchHandler<Counted>
     {
-        public async Task HandleAsync(Counted message, IRedisTransaction tx, EventContext context)
+        public Task HandleAsync(EventBatch<Counted> batch, CancellationToken cancellationToken) => batch.CommitAsync(
+            tx => Task.WhenAll(batch.Events.CountBy(counted => counted.Message.Id).Select(count => AddAsync(tx, count.Key, count.Value))),
+            cancellationToken);
+
+        private static async Task AddAsync(IRedisTransaction tx, string id, int count)
         {
-            var total = await tx.GetAsync<Total>(message.Id);
-            tx.Set(message.Id, new Total(total!.Value + 1));
+            var total = await tx.GetAsync<Total>(id);
+            tx.Set(id, new Total(total!.Value + count));
         }
     }
 }

@@ -51,6 +51,36 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Fact]
+    public async Task Recurring_job_deletes_old_orders_although_Redis_is_full()
+    {
+        var orderId = await PlaceAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)), isPaid: false);
+        await _shop.WaitUntilSettledAsync();
+        var store = _shop.OrdersInstance.Get<IRedisStore>();
+        var jobs = _shop.OrdersInstance.Get<IRecurringJobs>();
+        await jobs.PauseAsync("delete-old-orders");
+        await store.TransactAsync(async tx =>
+        {
+            var order = await tx.GetAsync<Order>(orderId);
+            tx.Set(orderId, order! with { DeleteAt = DateTimeOffset.UnixEpoch });
+            tx.AddToIndex<Order>("by-deletion", orderId);
+        });
+
+        await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
+        try
+        {
+            using var requested = await _shop.Orders.PostAsJsonAsync("/operations/api/jobs/run", new { name = "delete-old-orders" });
+
+            Assert.Equal(HttpStatusCode.OK, requested.StatusCode);
+            await Eventually.TrueAsync(async () => await store.GetAsync<Order>(orderId) is null, "the order is deleted");
+        }
+        finally
+        {
+            await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1gb");
+            await jobs.ResumeAsync("delete-old-orders");
+        }
+    }
+
+    [Fact]
     public async Task Operator_deletes_a_settled_order_but_not_one_under_way()
     {
         var sku = await _shop.NewProductAsync(stock: 2);

@@ -94,10 +94,10 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
             () =>
             {
                 AssertPathToCaller("send mail", ActivityKind.Client,
-                    "process email_stream", "send email_stream", "transaction", "process events:order-placed", "send events:order-placed",
-                    "transaction", "POST /orders");
+                    "process email_stream", "send email_stream", "transaction order", "process events:order-placed",
+                    "send events:order-placed", "transaction order, recipient", "POST /orders");
                 AssertPathToCaller("lease acquire inventory_lock", ActivityKind.Client,
-                    "transaction", "PUT /reservations/{orderId}", "PUT", "POST /orders");
+                    "transaction product, reserved-items, unpaid-items", "PUT /reservations/{orderId}", "PUT", "POST /orders");
                 Assert.Equal(["sales", "stock"], spans.Values.Where(span => span.DisplayName == "process events:order-paid")
                     .Select(span => (string?)span.GetTagItem("messaging.consumer.group.name")).Order());
                 // All other spans must also have a parent in this trace. A span is recorded when it ends, so a parent may be recorded after

@@ -34,6 +34,9 @@ internal sealed class RecordType(string name, Partitions? partitions, JsonTypeIn
     /// <remarks>The suffix keeps an id such as <c>a:queue</c> apart from the queue of another record's lock.</remarks>
     public static string LockOf(string key) => $"lock:{key}:record";
 
+    /// <summary>Returns the name of the type in a record's key.</summary>
+    public static string NameIn(string key) => key[..key.IndexOf(":{", StringComparison.Ordinal)];
+
     /// <exception cref="ArgumentException">The id is empty, too long or not valid Unicode.</exception>
     public string KeyOf(string id) => $"{name}:{TagOf(id)}:{id}";
 

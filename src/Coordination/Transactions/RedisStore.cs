@@ -134,12 +134,32 @@ internal sealed class RedisStore(
         }
         finally
         {
+            span?.DisplayName = SpanNameOf(call.LastRun, call.UsesMarks);
             span?.SetTag("redis.transaction.runs", call.Runs);
             span?.SetTag("redis.transaction.locks", call.NamedLocks.Length == 0 ? null : string.Join(' ', call.NamedLocks));
             s_conflicts.Add(Math.Max(0, call.Runs - 1));
             s_duration.Record(Stopwatch.GetElapsedTime(start).TotalSeconds,
                 new KeyValuePair<string, object?>("redis.transaction.outcome", outcome));
         }
+    }
+
+    /// <summary>Names a transaction after its record types. Without records, uses the types of its events and indexes instead.</summary>
+    private static string SpanNameOf(Transaction? run, bool usesMarks)
+    {
+        if (run is null)
+        {
+            return "transaction";
+        }
+        var names = new SortedSet<string>(run.Commit.Records.Select(RecordType.NameIn), StringComparer.Ordinal);
+        if (names.Count == 0)
+        {
+            names.UnionWith(run.Layouts.Select(layout => layout.Name));
+        }
+        if (names.Count == 0 && usesMarks)
+        {
+            names.Add("marks");
+        }
+        return $"transaction {string.Join(", ", names)}".TrimEnd();
     }
 
     /// <summary>Returns a record in an index. If it no longer exists, removes its entry.</summary>

@@ -20,6 +20,31 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
+    public async Task Span_names_the_record_types_or_else_the_streams()
+    {
+        await using var host = await StartAsync();
+        using var root = new Activity("test").Start();
+        using var telemetry = new Telemetry();
+
+        await host.Store.TransactAsync(async tx =>
+        {
+            await tx.CreditAsync("a");
+            await tx.CreditAsync("b");
+            await tx.GetAsync<Named>("c");
+            tx.Publish(new Credited("a"));
+        });
+        await host.Store.WriteAsync(tx => tx.Publish(new Credited("a")));
+        await Assert.ThrowsAsync<FormatException>(() => host.Store.WriteAsync(tx =>
+        {
+            tx.Delete<Account>("a");
+            throw new FormatException();
+        }));
+
+        Assert.Equal([$"transaction named, {_name}", $"transaction events:{_name}", $"transaction {_name}"],
+            telemetry.SpansOf(root).Where(span => span.OperationName == "transaction").Select(span => span.DisplayName));
+    }
+
+    [Fact]
     public async Task Event_of_a_run_that_was_repeated_is_not_exported()
     {
         await using var host = await StartAsync();
