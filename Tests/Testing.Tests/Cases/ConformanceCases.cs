@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.Harness;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
@@ -281,7 +282,8 @@ public abstract class ConformanceCases : TestHosts
 
         var credit = CreditAsync(options: new() { Locks = ["audit"], Timeout = s_patience });
 
-        await UntilWaitingAsync("audit", 1);
+        // The call queues only after its first run.
+        await Eventually.TrueAsync(async () => (await Get<ILeaseInspector>().DescribeAsync("audit")).Waiting == 1, "the call waits");
         Assert.Null(await BalanceAsync());
         await audit.DisposeAsync();
         await credit;
