@@ -43,7 +43,8 @@ internal sealed class RedisChain(LocalRedis redis, IHost host) : IAsyncDisposabl
     public async Task<double> MeasureAsync(TimeSpan length)
     {
         var clock = Stopwatch.StartNew();
-        var calls = await Round.RunAsync(TransactionsSuite.Callers, length, _ => CountAsync(TransactionsSuite.Any(TransactionsSuite.Records)));
+        var calls = await Round.RunAsync(
+            TransactionsSuite.Callers, length, _ => CountAsync(TransactionsSuite.Any(TransactionsSuite.Records)));
         using var deadline = new CancellationTokenSource(s_bound);
         while (await _groups.DescribeAsync(Stream, Group, deadline.Token) is not { Lag: 0, Pending: 0 })
         {

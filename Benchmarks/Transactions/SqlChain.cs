@@ -49,8 +49,8 @@ internal sealed class SqlChain : IAsyncDisposable
         await QueryAsync($"alter system set synchronous_standby_names = '{count} (*)'");
         await QueryAsync("select pg_reload_conf()");
         var areSynchronous = $"select count(*) = {count} from pg_stat_replication where sync_state = 'sync'";
-        await Poll.UntilAsync(
-            async _ => await QueryAsync(areSynchronous) is true ? null : "not yet", TimeSpan.FromMinutes(1), "the replicas are synchronous");
+        await Poll.UntilAsync(async _ => await QueryAsync(areSynchronous) is true ? null : "not yet",
+            TimeSpan.FromMinutes(1), "the replicas are synchronous");
     }
 
     /// <summary>Runs a round, and returns the chains per second.</summary>

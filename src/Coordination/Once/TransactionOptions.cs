@@ -43,7 +43,7 @@ public sealed class TransactionOptions
     /// <remarks>For a write that must happen once, use <see cref="AttemptContext"/> instead. See docs/once.md.</remarks>
     public bool IsRepeatable { get; set; }
 
-    /// <summary>Gets a value indicating whether a full Redis must accept the commit, because it belongs to work that frees memory.</summary>
+    /// <summary>Gets a value indicating whether a full Redis must accept the commit, because its work frees memory.</summary>
     internal bool EvenIfFull { get; init; }
 
     internal void Validate()
