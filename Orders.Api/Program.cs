@@ -16,6 +16,7 @@ builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
 builder.AddRedisCoordination().AddShopContracts(partitions)
+    .PartitionIdempotencyKeys(partitions.Orders)
     .ConfigureRecord<Order>(record => record.Partitions = partitions.Orders)
     .ConfigureRecord<SimulatedPayment>(record => record.Partitions = partitions.Orders)
     .ConfigureEvent<PaymentResult>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))

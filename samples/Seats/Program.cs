@@ -15,7 +15,7 @@ app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest req
     tx.Publish(new SeatHeld(id, buyer));
     tx.Schedule(new HoldExpired(id), TimeSpan.FromSeconds(10), key: id);
     return Results.Ok();
-})).RequireIdempotencyKey();   // A repeated request gets the first answer.
+})).RequireIdempotencyKey(key => key.IsOneTransaction = true);   // A repeated request gets the first answer.
 app.Run();
 
 internal sealed record Seat(string Holder);

@@ -25,7 +25,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
     [
         new("order or its recipient", false, $"(order|recipient):{Tag}:{Id}"),
         new("marks of an event, job or request", false, $"handled:{Tag}:.+"),
-        new("idempotency key", false, $"idempotency-claim:{Tag}:{Id}"),
+        new("idempotency key", false, $"idempotency-claim(:[a-z]+)?:{Tag}:{Id}"),
         new("receipt of a commit", false, $"commit:{Tag}:{Id}"),
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),

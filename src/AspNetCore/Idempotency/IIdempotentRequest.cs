@@ -8,6 +8,10 @@ public interface IIdempotentRequest
     /// Gets an id that is the same for all requests with one <c>Idempotency-Key</c>, and new for a request without one. It is a version 7
     /// UUID without dashes. Use it as the id of the record that the request creates, or as the idempotency key for another system.
     /// </summary>
+    /// <remarks>
+    /// The id belongs to the key's partition. With <see cref="IdempotencyOptions.IsOneTransaction"/>, each attempt has a new id until one
+    /// commits.
+    /// </remarks>
     string Id { get; }
 
     /// <summary>Makes the request's final commit, which applies a transaction and stores its response, all or nothing.</summary>
@@ -26,7 +30,8 @@ public interface IIdempotentRequest
     /// response is a stream of events, or is larger than 1 MB. Nothing was committed.
     /// </exception>
     /// <exception cref="PartitionException">
-    /// The function used two partitions, or another one than in an earlier request with this key. Nothing was committed.
+    /// The function used two partitions, or another one than in an earlier request with this key. With
+    /// <see cref="IdempotencyOptions.IsOneTransaction"/>, it used another one than that of the key. Nothing was committed.
     /// </exception>
     Task<CommitResult<TResult>> CommitAsync<TResult>(
         Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
@@ -39,7 +44,8 @@ public interface IIdempotentRequest
     /// <param name="cancellationToken">The token to monitor for cancellation requests. The write may still take effect.</param>
     /// <returns>true if this call applied the write; false if an earlier call did, or if the request has already ended.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a response.
+    /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a response. Or it has
+    /// set <see cref="IdempotencyOptions.IsOneTransaction"/>.
     /// </exception>
     /// <inheritdoc cref="CommitAsync" path="/exception[2]"/>
     Task<bool> OnceAsync(
@@ -54,7 +60,7 @@ public interface IIdempotentRequest
 
     /// <summary>
     /// Erases the stored response of any request, for example together with personal data. A repetition of that request then gets status
-    /// 410. Every endpoint can call this method.
+    /// 410. Every endpoint can call this method, unless it has set <see cref="IdempotencyOptions.IsOneTransaction"/>.
     /// </summary>
     /// <param name="requestId">The value that <see cref="Id"/> had during that request.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

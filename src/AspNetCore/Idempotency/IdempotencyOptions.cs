@@ -12,6 +12,17 @@ public sealed class IdempotencyOptions
     /// </summary>
     public bool IsOptional { get; set; }
 
+    /// <summary>
+    /// Gets or sets a value indicating whether <see cref="IIdempotentRequest.CommitAsync"/> is the endpoint's only effect. A request then
+    /// takes no lock, and claims its key in that commit. The default is false.
+    /// </summary>
+    /// <remarks>
+    /// Simultaneous duplicates all run the endpoint, but only one commits. Any other transaction that writes throws an
+    /// <see cref="InvalidOperationException"/>. A commit outside the key's partition throws a <see cref="PartitionException"/>; see
+    /// <c>PartitionIdempotencyKeys</c>.
+    /// </remarks>
+    public bool IsOneTransaction { get; set; }
+
     /// <summary>Gets or sets how long a key and its response are stored. The default is 24 hours, and the maximum is 30 days.</summary>
     public TimeSpan RetentionPeriod { get; set; } = TimeSpan.FromHours(24);
 

@@ -11,23 +11,24 @@ namespace AspireRedis.AspNetCore.Idempotency;
 
 /// <summary>Claims the key of a request, and then replays its response or starts a <see cref="RequestAttempt"/>.</summary>
 internal sealed class IdempotentRequest(
-    IRedisStore store, IMarkStore marks, ILeaseProvider leases, IHostEnvironment host, ILogger<IdempotentRequest> logger)
-    : IIdempotentRequest
+    IRedisStore store, IMarkStore marks, RecordTypes records, ILeaseProvider leases, IHostEnvironment host,
+    ILogger<IdempotentRequest> logger) : IIdempotentRequest
 {
     public const string Header = "Idempotency-Key";
     public const int MaxKeyLength = 255;
 
     private RequestAttempt? _attempt;
 
-    public string Id { get; private set; } = Guid.CreateVersion7().ToString("N");
+    public string Id { get; private set; } = NewId();
+
+    private RecordType Claims => records.Of<IdempotencyClaim>();
 
     private RequestAttempt Attempt => _attempt ?? throw new InvalidOperationException(
         "This request is not idempotent. Add RequireIdempotencyKey to its endpoint, and use a method such as POST.");
 
     public static void AddTo(RedisCoordinationBuilder redis)
     {
-        redis.ConfigureRecord<IdempotencyClaim>(record => record.Partitions = KeyClaim.Partitions)
-            .Configure(options => options.SerializerOptions.TypeInfoResolverChain.Add(IdempotencyJson.Default));
+        redis.Configure(options => options.SerializerOptions.TypeInfoResolverChain.Add(IdempotencyJson.Default));
         redis.Services.AddScoped<IdempotentRequest>()
             .AddScoped<IIdempotentRequest>(services => services.GetRequiredService<IdempotentRequest>())
             .AddSingleton<MatcherPolicy, IdempotencyPolicy>()
@@ -50,7 +51,11 @@ internal sealed class IdempotentRequest(
     public async Task ForgetAsync(string requestId, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(requestId);
-        using var work = new RequestWork(marks, requestId, lifetime: null);
+        if (UnitOfWork.Current is { AllowsRepeatableWrites: false } caller)
+        {
+            throw new InvalidOperationException($"Nothing was erased. {caller.Remedy}");
+        }
+        using var work = new RequestWork(marks, PartitionOf(requestId), requestId, lifetime: null);
         await work.Marks.ReplaceResultAsync(StoredResponse.Gone.ToBytes(), cancellationToken).ConfigureAwait(false);
     }
 
@@ -59,7 +64,7 @@ internal sealed class IdempotentRequest(
         var keys = context.Request.Headers[Header];
         if (keys.Count == 0 && options.IsOptional)
         {
-            using var work = new RequestWork(marks, Id, options.RetentionPeriod);
+            using var work = CreateWork(options);
             _attempt = new RequestAttempt(context, store, work, claim: null, options, logger);
             var unsent = await _attempt.RunAsync(endpoint).ConfigureAwait(false);
             await unsent.ExecuteAsync(context).ConfigureAwait(false);
@@ -72,6 +77,8 @@ internal sealed class IdempotentRequest(
             : await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
         await result.ExecuteAsync(context).ConfigureAwait(false);
     }
+
+    private static string NewId() => Guid.CreateVersion7().ToString("N");
 
     private async Task<IResult> RunWithKeyAsync(HttpContext context, RequestDelegate endpoint, string key, IdempotencyOptions options)
     {
@@ -92,31 +99,101 @@ internal sealed class IdempotentRequest(
         var caller = await options.Caller(context).ConfigureAwait(false);
         context.Request.Body.Position = 0;
         var id = Fingerprint.Of(options.ApplicationName ?? host.ApplicationName, caller, key);
+        var own = new IdempotencyClaim(NewIdInPartitionOf(id), fingerprint);
+        if (!options.IsOneTransaction)
+        {
+            return await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
+        }
+        if (await KeyClaim.FindAsync(store, id, context.RequestAborted).ConfigureAwait(false) is { } earlier)
+        {
+            // A claim lacks a response only if its endpoint takes the lock, as an earlier version of this one may.
+            return await FindAnswerAsync(earlier).ConfigureAwait(false)
+                ?? await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
+        }
+        Id = own.RequestId;
+        using var work = CreateWork(options);
+        var claim = new KeyClaim(store, Claims, id, lease: null, own, isFirstAttempt: true);
+        _attempt = new RequestAttempt(context, store, work, claim, options, logger)
+        {
+            AnswerDuplicateAsync = async first => await FindAnswerAsync(first).ConfigureAwait(false) ?? IdempotencyProblems.InUse,
+        };
+        return await _attempt.RunAsync(endpoint).ConfigureAwait(false);
 
-        var lease = await KeyClaim.TryLockAsync(leases, id, options.WaitTimeout, context.RequestAborted).ConfigureAwait(false);
+        async Task<IResult?> FindAnswerAsync(IdempotencyClaim first)
+        {
+            if (first.Fingerprint != fingerprint)
+            {
+                return IdempotencyProblems.Reused;
+            }
+            Id = first.RequestId;
+            using var firstWork = new RequestWork(marks, PartitionOf(Id), Id, options.RetentionPeriod);
+            var firstClaim = new KeyClaim(store, Claims, id, lease: null, first, isFirstAttempt: false);
+            var replay = new RequestAttempt(context, store, firstWork, firstClaim, options, logger);
+            return await replay.FindEarlierResponseAsync().ConfigureAwait(false);
+        }
+    }
+
+    private async Task<IResult> RunWithLockAsync(
+        HttpContext context, RequestDelegate endpoint, string id, IdempotencyClaim own, IdempotencyOptions options)
+    {
+        var aborted = context.RequestAborted;
+        var lease = await KeyClaim.TryLockAsync(leases, PartitionOf(id), id, options.WaitTimeout, aborted).ConfigureAwait(false);
         if (lease is null)
         {
             return IdempotencyProblems.InUse;
         }
         await using var release = lease.ConfigureAwait(false);
-        var own = new IdempotencyClaim(Id, fingerprint);
-        var claim = await KeyClaim.TakeAsync(store, id, lease, own, options.RetentionPeriod, context.RequestAborted).ConfigureAwait(false);
-        if (claim.Stored.Fingerprint != fingerprint)
+        var claim = await KeyClaim.TakeAsync(store, Claims, id, lease, own, options.RetentionPeriod, aborted).ConfigureAwait(false);
+        if (claim.Stored.Fingerprint != own.Fingerprint)
         {
             return IdempotencyProblems.Reused;
         }
         Id = claim.Stored.RequestId;
-        using var work = new RequestWork(marks, Id, options.RetentionPeriod);
+        using var work = CreateWork(options);
         _attempt = new RequestAttempt(context, store, work, claim, options, logger);
         return await _attempt.FindEarlierResponseAsync().ConfigureAwait(false) ?? await _attempt.RunAsync(endpoint).ConfigureAwait(false);
+    }
+
+    private string PartitionOf(string id) => Claims.Layout.Tags[Claims.Layout.NumberOf(id)];
+
+    /// <summary>Returns a request id whose marks, and whose records with the same partitions, can commit together with a claim.</summary>
+    private string NewIdInPartitionOf(string claimId)
+    {
+        var partition = PartitionOf(claimId);
+        var id = Id;
+        while (PartitionOf(id) != partition)
+        {
+            id = NewId();
+        }
+        return id;
+    }
+
+    private RequestWork CreateWork(IdempotencyOptions options)
+    {
+        var work = new RequestWork(marks, PartitionOf(Id), Id, options.RetentionPeriod)
+        {
+            AllowsRepeatableWrites = !options.IsOneTransaction,
+        };
+        if (options.IsOneTransaction)
+        {
+            // A claim beside the records would not be found by a request with the same key and other records.
+            work.OtherPartitionRemedy = "With IsOneTransaction, the records must be in the partition of the idempotency key. Remove that "
+                + "option, or pass the records' partitions to PartitionIdempotencyKeys and use IIdempotentRequest.Id as the partition key.";
+        }
+        return work;
     }
 }
 
 /// <summary>The named writes and the final commit of all requests with one key.</summary>
-internal sealed class RequestWork(IMarkStore store, string requestId, TimeSpan? lifetime)
-    : UnitOfWork(store, new MarkKeys(KeyClaim.Partitions.TagOf(requestId), "request", requestId), lifetime)
+internal sealed class RequestWork(IMarkStore store, string partition, string requestId, TimeSpan? lifetime)
+    : UnitOfWork(store, new MarkKeys(partition, "request", requestId), lifetime)
 {
-    public override string Remedy => "A request can be repeated, so each write must say whether it repeats. Use "
+    private const string RemedyForOneTransaction = "The endpoint has set IsOneTransaction, so only IIdempotentRequest.CommitAsync may "
+        + "write. Move the write into that transaction, or remove the option.";
+
+    private const string RemedyForOthers = "A request can be repeated, so each write must say whether it repeats. Use "
         + "IIdempotentRequest.CommitAsync for the last write, IIdempotentRequest.OnceAsync(name, ...) for an earlier one, or set "
         + "IsRepeatable in the options if it may happen in each attempt.";
+
+    public override string Remedy => AllowsRepeatableWrites ? RemedyForOthers : RemedyForOneTransaction;
 }

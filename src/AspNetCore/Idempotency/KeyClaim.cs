@@ -2,27 +2,30 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>One attempt's exclusive hold on an idempotency key. The first attempt also chooses the request's id.</summary>
-internal sealed class KeyClaim(IRedisStore store, string id, ILease lease, IdempotencyClaim stored, bool isFirstAttempt)
+/// <summary>One attempt's hold on an idempotency key. The first attempt also chooses the request's id.</summary>
+/// <remarks>
+/// An endpoint that is one transaction has no lease, and stores its claim only when it ends. Both kinds of endpoint store the same data, so
+/// they recognize each other's keys, for example during a rolling upgrade.
+/// </remarks>
+internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, ILease? lease, IdempotencyClaim stored, bool isFirstAttempt)
 {
-    /// <summary>Gets the partitions, which spread the keys over the shards of a cluster.</summary>
-    public static Partitions Partitions { get; } = new("idempotency", 16);
-
     public IdempotencyClaim Stored => stored;
 
     public bool IsFirstAttempt => isFirstAttempt;
 
     /// <summary>Waits until no other request with the key is running. Returns null after the timeout.</summary>
-    public static Task<ILease?> TryLockAsync(ILeaseProvider leases, string id, TimeSpan timeout, CancellationToken cancellationToken)
+    public static Task<ILease?> TryLockAsync(
+        ILeaseProvider leases, string partition, string id, TimeSpan timeout, CancellationToken cancellationToken)
     {
         // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default after 10 s.
         var options = new LeaseOptions { WaitTimeout = timeout, Ttl = TimeSpan.FromSeconds(8), OnlyFencedWrites = true };
-        return leases.TryAcquireAsync(Partitions.LockName("idempotency-lock", id), options, cancellationToken);
+        return leases.TryAcquireAsync($"idempotency-lock:{partition}/{id}", options, cancellationToken);
     }
 
     /// <summary>Stores a claim, unless the key already has one.</summary>
     public static async Task<KeyClaim> TakeAsync(
-        IRedisStore store, string id, ILease lease, IdempotencyClaim own, TimeSpan period, CancellationToken cancellationToken)
+        IRedisStore store, RecordType type, string id, ILease lease, IdempotencyClaim own, TimeSpan period,
+        CancellationToken cancellationToken)
     {
         var stored = await store.TransactAsync(async tx =>
         {
@@ -31,11 +34,46 @@ internal sealed class KeyClaim(IRedisStore store, string id, ILease lease, Idemp
             {
                 tx.Set(id, own, period);
             }
-            // This comes last, because a full Redis accepts any write after a deletion.
             DeleteFence(tx, lease);
             return earlier ?? own;
         }, new() { Leases = [lease] }, cancellationToken).ConfigureAwait(false);
-        return new(store, id, lease, stored, stored == own);
+        return new(store, type, id, lease, stored, stored == own);
+    }
+
+    /// <summary>Returns the claim on a key, once it is durable; null if there is none. A new key costs only one read.</summary>
+    public static async Task<IdempotencyClaim?> FindAsync(IRedisStore store, string id, CancellationToken cancellationToken)
+    {
+        if (await store.GetAsync<IdempotencyClaim>(id, cancellationToken).ConfigureAwait(false) is null)
+        {
+            return null;
+        }
+        return await store.TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), null, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Runs the function of the final commit. Without a lease, also stores the claim in that commit.</summary>
+    /// <exception cref="KeyTakenException">Another request has claimed the key first.</exception>
+    public async Task<byte[]> RunFinalCommitAsync(
+        IRedisTransaction tx, Func<IRedisTransaction, Task<byte[]>> function, TimeSpan period)
+    {
+        if (lease is not null)
+        {
+            return await function(tx).ConfigureAwait(false);
+        }
+        ((IRawTransaction)tx).Prefetch(type.KeyOf(id));
+        byte[] response;
+        try
+        {
+            response = await function(tx).ConfigureAwait(false);
+        }
+        catch (Exception e) when (!RedisFailure.IsOutage(e))
+        {
+            // The function may have failed only because a duplicate has changed its records.
+            await ThrowIfTakenAsync(tx).ConfigureAwait(false);
+            throw;
+        }
+        await ThrowIfTakenAsync(tx).ConfigureAwait(false);
+        tx.Set(id, stored, period);
+        return response;
     }
 
     /// <summary>Frees the key, so that the client can correct its request.</summary>
@@ -51,11 +89,32 @@ internal sealed class KeyClaim(IRedisStore store, string id, ILease lease, Idemp
     private static void DeleteFence(IRedisTransaction tx, ILease lease)
         => ((Transaction)tx).Write(LeaseKeys.Of(lease.Resource).Fence!, null, null);
 
+    private async Task ThrowIfTakenAsync(IRedisTransaction tx)
+    {
+        if (await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is { } earlier)
+        {
+            throw new KeyTakenException(earlier);
+        }
+    }
+
     private async Task<bool> TryChangeAsync(Action<IRedisTransaction> change)
     {
         if (!isFirstAttempt)
         {
             return false;
+        }
+        UnitOfWork.Suppress();
+        if (lease is null)
+        {
+            return await store.TransactAsync(async tx =>
+            {
+                var isFree = await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is null;
+                if (isFree)
+                {
+                    change(tx);
+                }
+                return isFree;
+            }).ConfigureAwait(false);
         }
         try
         {
@@ -63,12 +122,18 @@ internal sealed class KeyClaim(IRedisStore store, string id, ILease lease, Idemp
             {
                 change(tx);
                 DeleteFence(tx, lease);
-            }, new() { Leases = [lease], IsRepeatable = true }).ConfigureAwait(false);
+            }, new() { Leases = [lease] }).ConfigureAwait(false);
             return true;
         }
         catch (LeaseLostException)
         {
             return false;
         }
+    }
+
+    /// <summary>Discards the changes of a final commit, because another request has claimed the key.</summary>
+    public sealed class KeyTakenException(IdempotencyClaim claim) : Exception
+    {
+        public IdempotencyClaim Claim => claim;
     }
 }

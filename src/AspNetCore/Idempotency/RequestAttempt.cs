@@ -25,6 +25,9 @@ internal sealed class RequestAttempt(
     private volatile bool _isPassingThrough;
     private bool _isEnding;
 
+    /// <summary>Gets the function that returns the response if another request claims the key first.</summary>
+    public Func<IdempotencyClaim, Task<IResult>>? AnswerDuplicateAsync { get; init; }
+
     /// <summary>Returns the final response of an earlier attempt; null if there is none.</summary>
     public async Task<IResult?> FindEarlierResponseAsync()
     {
@@ -88,6 +91,10 @@ internal sealed class RequestAttempt(
     public Task<bool> OnceAsync(
         string name, Func<IRedisTransaction, Task> function, TransactionOptions? transaction, CancellationToken cancellationToken)
     {
+        if (options.IsOneTransaction)
+        {
+            throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
+        }
         if (_final is not null || _isPassingThrough)
         {
             throw new InvalidOperationException($"The named write '{name}' follows the final commit or the start of a stream, which "
@@ -114,8 +121,8 @@ internal sealed class RequestAttempt(
                 UnitOfWork.Suppress();
                 return _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
             }
-            var isApplied = await work.CommitAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            return _final = isApplied ? response! : await GetCommitAsync().ConfigureAwait(false);
+            var earlier = await StoreAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+            return _final = earlier ?? response!;
         }
         catch (NoChangesException)
         {
@@ -206,8 +213,26 @@ internal sealed class RequestAttempt(
         {
             return response;
         }
-        var isApplied = await work.CommitAsync(_ => Task.FromResult(response.ToBytes()), null, default).ConfigureAwait(false);
-        return isApplied ? response : await GetCommitAsync().ConfigureAwait(false);
+        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes()), null, default).ConfigureAwait(false);
+        return earlier ?? response;
+    }
+
+    /// <summary>Makes the final commit. Returns null after success, or the response to send if another request was first.</summary>
+    private async Task<StoredResponse?> StoreAsync(
+        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var isApplied = await work.CommitAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+            return isApplied ? null : await GetCommitAsync().ConfigureAwait(false);
+        }
+        catch (KeyClaim.KeyTakenException e)
+        {
+            var answer = await AnswerDuplicateAsync!(e.Claim).ConfigureAwait(false);
+            return answer as StoredResponse ?? await ResultRenderer.RenderAsync(answer, context, _inherited, default).ConfigureAwait(false);
+        }
+
+        Task<byte[]> RunAsync(IRedisTransaction tx) => claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
     }
 
     /// <summary>Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.</summary>

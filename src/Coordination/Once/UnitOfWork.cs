@@ -33,6 +33,9 @@ internal class UnitOfWork : IDisposable
     public virtual string Remedy => "A job can run again, so each write must say whether it repeats. Use context.OnceAsync(name, ...) "
         + "for a write that happens once for each occurrence, or set IsRepeatable in the options if it may happen in each attempt.";
 
+    /// <summary>Gets a value indicating whether a write may declare itself repeatable.</summary>
+    public bool AllowsRepeatableWrites { get; init; } = true;
+
     /// <summary>Gets or sets the advice for a write outside the home partition, which then throws; null to allow such writes.</summary>
     public string? OtherPartitionRemedy { get; set; }
 
