@@ -26,6 +26,15 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
+    public async Task Batches_apply_each_event_once_and_in_the_order_of_its_key()
+    {
+        await using var host = await TestHost.StartAsync(
+            ConnectionString, app => OrderedCredits.AddTo(app.Named(_name, new Partitions("accounts", 3))));
+
+        await OrderedCredits.RunAsync(host);
+    }
+
+    [Fact]
     public async Task Named_writes_and_the_final_commit_take_effect_once_in_any_partition()
     {
         ConcurrentQueue<bool> commits = [];

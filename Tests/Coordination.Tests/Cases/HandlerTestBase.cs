@@ -8,6 +8,8 @@ public abstract class HandlerTestBase(IRedisFixture redis)
 {
     private protected readonly string _name = $"h{Guid.NewGuid():N}";
 
+    private protected string ConnectionString => redis.ConnectionString;
+
     private protected string Stream => $"events:{_name}:{{default}}";
 
     private protected Task UntilHandledAsync(TestHost host, Func<bool> condition)

@@ -256,7 +256,24 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Idempotent_requests()
+    public async Task Batch_handlers()
+    {
+        await using var own = await StartAsync("consumer");
+        await using var host = await HostAsync(own, "consumer", app => OrderedCredits.AddTo(app.ConfigureEvent<Credited>(events =>
+        {
+            events.Stream = "events:numbered";
+            events.OrderingKey = credit => credit.AccountId;
+        })));
+
+        await OrderedCredits.RunAsync(host);
+
+        await NothingWasRefusedAsync(own);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Idempotent_requests(bool isOneTransaction)
     {
         await using var own = await StartAsync("requests");
         var builder = WebApplication.CreateBuilder();
@@ -265,7 +282,7 @@ public sealed class AclTests
         builder.AddRedisCoordination();
         await using var app = builder.Build();
         app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(
-            async tx => $"{await tx.CreditAsync("a")} {request.Id}")).RequireIdempotencyKey();
+            async tx => $"{await tx.CreditAsync("a")} {request.Id}")).RequireIdempotencyKey(key => key.IsOneTransaction = isOneTransaction);
         await app.StartAsync();
         using var http = new HttpClient { BaseAddress = new Uri(app.Urls.Single()), DefaultRequestHeaders = { { "Idempotency-Key", "1" } } };
 

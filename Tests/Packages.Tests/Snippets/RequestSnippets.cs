@@ -30,6 +30,13 @@ internal static class RequestSnippets
         #endregion
     }
 
+    public static void Configure(RedisCoordinationBuilder redis, Partitions orders)
+    {
+        #region partitions
+        redis.PartitionIdempotencyKeys(orders).ConfigureRecord<Order>(record => record.Partitions = orders);
+        #endregion
+    }
+
     #region controller
     [ApiController]
     public sealed class SeatsController(IIdempotentRequest request) : ControllerBase
@@ -48,6 +55,8 @@ internal static class RequestSnippets
     #endregion
 
     public sealed record Payment(string Customer, decimal Amount);
+
+    public sealed record Order(string Customer);
 
     public sealed record Total(decimal Amount);
 

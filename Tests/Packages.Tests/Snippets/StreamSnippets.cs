@@ -38,6 +38,9 @@ internal static class StreamSnippets
         var orders = new Partitions("orders", 16);
         redis.ConfigureEvent<OrderPlaced>(placed => (placed.Partitions, placed.PartitionKey) = (orders, order => order.OrderId));
         #endregion
+        #region add-batches
+        redis.AddBatchHandler<OrderPlaced, Revenue>("revenue");
+        #endregion
         #region shared-stream
         redis.ConfigureEvent<OrderPlaced>(placed => (placed.Stream, placed.OrderingKey) = ("events:orders", order => order.OrderId))
             .ConfigureEvent<OrderPaid>(paid => (paid.Stream, paid.OrderingKey) = ("events:orders", order => order.OrderId));
@@ -74,6 +77,20 @@ internal static class StreamSnippets
             => context.CommitAsync(tx => tx.Publish(new RefundRequested(message.OrderId)), cancellationToken);
     }
     #endregion
+
+    #region batches
+    public sealed class Revenue : IBatchHandler<OrderPlaced>
+    {
+        public Task HandleAsync(EventBatch<OrderPlaced> batch, CancellationToken cancellationToken) => batch.CommitAsync(async tx =>
+        {
+            var earlier = await tx.GetAsync<Total>("revenue");
+            var added = batch.Events.Sum(placed => placed.Message.Total);
+            tx.Set("revenue", new Total((earlier?.Amount ?? 0) + added));
+        }, cancellationToken);
+    }
+    #endregion
+
+    public sealed record Total(decimal Amount);
 
     public sealed record OrderPlacedV1(string OrderId, string CustomerId, long Cents);
 

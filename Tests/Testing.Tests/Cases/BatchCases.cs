@@ -1,0 +1,290 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing.Tests.Cases;
+
+/// <summary>Batch handlers, on Redis and in memory. An event id such as <c>a2</c> stands for a credit of 2 to the account <c>a</c>.</summary>
+public abstract class BatchCases : TestHosts
+{
+    private const string GateId = "gate";
+
+    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
+
+    private readonly ConcurrentQueue<string> _batches = [];
+    private readonly ConcurrentQueue<string> _givenUp = [];
+    private Func<EventBatch<Credited>, Task> _handle = CommitAsync;
+    private Func<EventContext, Task> _onAudit = _ => Task.CompletedTask;
+    private Gate _gate = new();
+
+    [Fact]
+    public async Task Waiting_events_form_one_batch_that_keeps_the_order_of_each_key()
+    {
+        await StartBankAsync();
+
+        await HandleTogetherAsync("a1 b1 a2 c4 a3");
+
+        Assert.Equal(["a1 a2 a3 b1 c4"], _batches);
+        Assert.Equal((6, 1, 4), (await BalanceAsync("a"), await BalanceAsync("b"), await BalanceAsync("c")));
+    }
+
+    [Fact]
+    public async Task Events_that_do_not_fit_into_a_batch_form_the_next_one()
+    {
+        await StartBankAsync(group => group.BatchSize = 3);
+
+        await HandleTogetherAsync("a1 a2 a3 a4 a5");
+
+        Assert.Equal(["a1 a2 a3", "a4 a5"], _batches);
+    }
+
+    [Fact]
+    public async Task Batch_contains_no_handled_or_repeated_event_id()
+    {
+        await StartBankAsync();
+        await HandleTogetherAsync("a1 a2");
+
+        await HandleTogetherAsync("a2 a3 a3 b1 a1");
+        await HandleTogetherAsync("a3 b1");
+        await HandleTogetherAsync("b1");
+
+        Assert.Equal(["a1 a2", "a3 b1"], _batches);
+        Assert.Equal((6, 1), (await BalanceAsync("a"), await BalanceAsync("b")));
+    }
+
+    [Fact]
+    public async Task Marks_of_a_batch_expire_after_the_window()
+    {
+        await StartBankAsync();
+        await HandleTogetherAsync("a1 a2");
+
+        await PassWindowAsync();
+        await HandleTogetherAsync("a1 a2");
+
+        Assert.Equal(6, await BalanceAsync("a"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Failed_batch_is_retried_singly_in_order_and_only_those_failures_count(bool ignoresFailure)
+    {
+        _handle = async batch =>
+        {
+            var committing = batch.CommitAsync(async tx =>
+            {
+                await CreditAllAsync(tx, batch);
+                if (batch.Events.Any(credit => credit.Context.EventId == "a2"))
+                {
+                    throw new IOException();
+                }
+            });
+            await (ignoresFailure && batch.Events.Count > 1 ? Task.WhenAny(committing) : (Task)committing);
+        };
+        await StartBankAsync(group => group.MaxDeliveries = 2);
+
+        await HandleTogetherAsync("a1 a2 a4", deadLetters: 1);
+
+        Assert.Equal(["a1 a2 a4", "a1", "a2", "a2", "a4"], _batches);
+        Assert.Equal(["a2 after 2 deliveries"], _givenUp);
+        Assert.Equal(5, await BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Event_that_waits_for_its_retry_holds_up_only_its_own_key()
+    {
+        _handle = batch => batch.Events[0].Context.EventId == "a1" ? throw new RetryLaterException(TimeSpan.FromDays(1)) : CommitAsync(batch);
+        await StartBankAsync();
+        await DeliverTogetherAsync("a1 a2");
+        await SoonAsync(() => Task.Run(() => Assert.Equal(["a1 a2", "a1"], _batches)));
+
+        await DeliverTogetherAsync("a3 b1 b2");
+
+        await SoonAsync(async () => Assert.Equal(3, await BalanceAsync("b")));
+        Assert.Equal(["a1 a2", "a1", "b1 b2"], _batches);
+    }
+
+    [Fact]
+    public async Task Batch_is_not_retried_after_its_final_commit()
+    {
+        _handle = async batch =>
+        {
+            await CommitAsync(batch);
+            throw new IOException();
+        };
+        await StartBankAsync();
+
+        await HandleTogetherAsync("a1 a2");
+
+        Assert.Equal(["a1 a2"], _batches);
+        Assert.Equal(3, await BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Batch_without_a_final_commit_is_acknowledged()
+    {
+        _handle = _ => Task.CompletedTask;
+        await StartBankAsync();
+
+        await HandleTogetherAsync("a1 a2");
+
+        Assert.Equal(["a1 a2"], _batches);
+    }
+
+    [Theory]
+    [InlineData("a1", "a2")]
+    [InlineData("a2", "a1")]
+    public async Task Batch_commits_nothing_if_one_of_its_events_is_handled_meanwhile(string copied, string other)
+    {
+        var copyIsHandled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        bool? isApplied = null;
+        // An event of the other type has the same id, and so shares the marks.
+        _onAudit = async context =>
+        {
+            await context.CommitAsync(tx => CreditAsync(tx, "copy"));
+            copyIsHandled.SetResult();
+        };
+        _handle = async batch =>
+        {
+            if (batch.Events.Count == 1)
+            {
+                await CommitAsync(batch);
+                return;
+            }
+            await Events.PublishAsync(new Audited("copy"), new() { EventId = copied, IsRepeatable = true });
+            await copyIsHandled.Task.WaitAsync(s_bound);
+            isApplied = await CommitAsync(batch);
+        };
+        await StartBankAsync();
+
+        await HandleTogetherAsync("a1 a2");
+
+        Assert.False(isApplied);
+        Assert.Equal(["a1 a2", other], _batches);
+        Assert.Equal((other[1] - '0', 1), (await BalanceAsync("a"), await BalanceAsync("copy")));
+    }
+
+    [Fact]
+    public async Task Commit_in_another_partition_is_refused_with_the_remedy()
+    {
+        await StartBankAsync(group => group.MaxDeliveries = 1, accounts: new Partitions("accounts", 1));
+
+        await HandleTogetherAsync("a1 a2", deadLetters: 2);
+
+        var letters = await Get<IDeadLetters>().ListAsync(Stream);
+        Assert.All(letters.Items, letter => Assert.Contains("in the partition of its events", letter.Reason, StringComparison.Ordinal));
+        Assert.Null(await BalanceAsync("a"));
+    }
+
+    [Fact]
+    public async Task Writes_other_than_the_commit_of_the_batch_are_refused()
+    {
+        List<Exception?> refusals = [];
+        _handle = async batch =>
+        {
+            var context = batch.Events[0].Context;
+            refusals.Add(await Record.ExceptionAsync(() => CreditAsync(context)));
+            refusals.Add(await Record.ExceptionAsync(() => context.OnceAsync("credit", tx => CreditAsync(tx))));
+            refusals.Add(await Record.ExceptionAsync(() => CreditAsync()));
+        };
+        await StartBankAsync();
+
+        await HandleTogetherAsync("a1 a2");
+
+        Assert.Equal([true, true, true], refusals.Select(e => e?.Message.Contains("batch.CommitAsync", StringComparison.Ordinal)));
+        Assert.Null(await BalanceAsync());
+    }
+
+    /// <summary>Runs assertions as soon as the background work is done.</summary>
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    /// <summary>Lets the window for duplicates pass.</summary>
+    protected abstract Task PassWindowAsync();
+
+    protected Task<IHost> StartBankAsync(Action<ConsumerGroupOptions>? configure = null, Partitions? accounts = null)
+        => StartAsync(redis =>
+        {
+            redis.Services.AddSingleton(this);
+            redis.ConfigureRecord<Account>(record => record.Partitions = accounts)
+                .ConfigureEvent<Credited>(events => events.OrderingKey = credit => credit.AccountId)
+                .ConfigureEvent<Audited>(events => events.Stream = Stream)
+                .AddHandler<Audited, Bank>("bank", group => group.RetryDelay = TimeSpan.FromMilliseconds(1))
+                .AddBatchHandler<Credited, Bank>("bank", configure);
+        });
+
+    protected async Task HandleTogetherAsync(string ids, int deadLetters = 0)
+    {
+        await DeliverTogetherAsync(ids);
+        await SoonAsync(async () =>
+        {
+            var status = await Get<IConsumerGroups>().DescribeAsync(Stream, "bank");
+            Assert.Equal((0, 0, deadLetters), (status?.Lag, status?.Pending, status?.DeadLetters));
+        });
+    }
+
+    private static Task<bool> CommitAsync(EventBatch<Credited> batch) => batch.CommitAsync(tx => CreditAllAsync(tx, batch));
+
+    private static async Task CreditAllAsync(IRedisTransaction tx, EventBatch<Credited> batch)
+    {
+        foreach (var (credit, _) in batch.Events)
+        {
+            await CreditAsync(tx, credit.AccountId, credit.Amount);
+        }
+    }
+
+    /// <summary>Keeps the batch handler busy until the instance has read the events. A last event of another type shows when it has.</summary>
+    private async Task DeliverTogetherAsync(string ids)
+    {
+        var gate = _gate = new Gate();
+        await Events.PublishAsync(new Credited(GateId));
+        await gate.Entered.Task.WaitAsync(s_bound);
+        await Store.WriteAsync(tx =>
+        {
+            foreach (var id in ids.Split(' '))
+            {
+                tx.Publish(new Credited(id[..1], id[1] - '0'), eventId: id);
+            }
+            tx.Publish(new Audited(GateId));
+        });
+        await gate.Opened.Task.WaitAsync(s_bound);
+    }
+
+    private sealed class Gate
+    {
+        public TaskCompletionSource Entered { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public TaskCompletionSource Opened { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+
+    private sealed class Bank(BatchCases test) : IBatchHandler<Credited>, IGiveUpHandler<Credited>, IEventHandler<Audited>
+    {
+        public Task HandleAsync(EventBatch<Credited> batch, CancellationToken cancellationToken)
+        {
+            if (batch.Events[0].Message.AccountId == GateId)
+            {
+                var gate = test._gate;
+                gate.Entered.SetResult();
+                return gate.Opened.Task;
+            }
+            test._batches.Enqueue(string.Join(' ', batch.Events.Select(credit => credit.Context.EventId)));
+            return test._handle(batch);
+        }
+
+        public Task HandleGiveUpAsync(Credited message, EventContext context, string reason, CancellationToken cancellationToken)
+        {
+            test._givenUp.Enqueue($"{context.EventId} after {context.DeliveryCount} deliveries");
+            return Task.CompletedTask;
+        }
+
+        public Task HandleAsync(Audited message, EventContext context, CancellationToken cancellationToken)
+        {
+            if (message.Note != GateId)
+            {
+                return test._onAudit(context);
+            }
+            test._gate.Opened.SetResult();
+            return Task.CompletedTask;
+        }
+    }
+}

@@ -1,0 +1,41 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing.Tests.Full;
+
+public sealed class RedisBatchTests(RedisFixture redis) : BatchCases, IClassFixture<RedisFixture>
+{
+    public override async Task InitializeAsync()
+    {
+        await using var connection = await ConnectAsync();
+        await connection.GetServers()[0].FlushAllDatabasesAsync();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder)
+        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+
+    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
+
+    // Redis has a clock of its own, so this method deletes the marks that would expire.
+    protected override async Task PassWindowAsync()
+    {
+        await using var connection = await ConnectAsync();
+        var database = connection.GetDatabase();
+        await foreach (var key in connection.GetServers()[0].KeysAsync(pattern: "handled:*"))
+        {
+            if (await database.KeyTimeToLiveAsync(key) is not null)
+            {
+                await database.KeyDeleteAsync(key);
+            }
+        }
+    }
+
+    private Task<ConnectionMultiplexer> ConnectAsync()
+    {
+        var options = RedisConnectionString.Parse(redis.ConnectionString);
+        options.AllowAdmin = true;
+        return ConnectionMultiplexer.ConnectAsync(options);
+    }
+}
