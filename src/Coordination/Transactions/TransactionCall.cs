@@ -348,7 +348,8 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
     /// <summary>Applies the rules of a handler, job or request to a transaction that has changes.</summary>
     private void Join(UnitOfWork work, Commit commit)
     {
-        if (!UsesMarks && !options.IsRepeatable)
+        var isRepeatable = options.IsRepeatable && work.AllowsRepeatableWrites;
+        if (!UsesMarks && !isRepeatable)
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }

@@ -37,12 +37,12 @@ public sealed class OneTransactionTests
 
         var reply = app.PostAsync("/?id=counted", "2");
 
-        await UntilSentAsync("claim, claim, marks, record");
+        await UntilSentAsync("claim, marks, claim, record");
         reads.SetResult();
-        await UntilSentAsync("claim, claim, marks, record, commit, WAIT");
+        await UntilSentAsync("claim, marks, claim, record, commit, WAIT");
         commit.SetResult();
         Assert.Equal("200 ", await reply);
-        Assert.Equal("claim, claim, marks, record, commit, WAIT", Sent());
+        Assert.Equal("claim, marks, claim, record, commit, WAIT", Sent());
 
         string Sent() => string.Join(", ", commands.SelectMany(Describe));
 
