@@ -5,7 +5,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
-/// <summary>Batch handlers, on Redis and in memory. An event id such as <c>a2</c> stands for a credit of 2 to the account <c>a</c>.</summary>
+/// <summary>Batch handlers, on Redis and in memory. An event id such as <c>a2</c> is a credit of 2 to the account <c>a</c>.</summary>
 public abstract class BatchCases : TestHosts
 {
     private const string GateId = "gate";
@@ -94,7 +94,9 @@ public abstract class BatchCases : TestHosts
     [Fact]
     public async Task Event_that_waits_for_its_retry_holds_up_only_its_own_key()
     {
-        _handle = batch => batch.Events[0].Context.EventId == "a1" ? throw new RetryLaterException(TimeSpan.FromDays(1)) : CommitAsync(batch);
+        _handle = batch => batch.Events[0].Context.EventId == "a1"
+            ? throw new RetryLaterException(TimeSpan.FromDays(1))
+            : CommitAsync(batch);
         await StartBankAsync();
         await DeliverTogetherAsync("a1 a2");
         await SoonAsync(() => Task.Run(() => Assert.Equal(["a1 a2", "a1"], _batches)));
@@ -233,7 +235,7 @@ public abstract class BatchCases : TestHosts
         }
     }
 
-    /// <summary>Keeps the batch handler busy until the instance has read the events. A last event of another type shows when it has.</summary>
+    /// <summary>Keeps the batch handler busy until the instance has read the events. An event of another type then releases it.</summary>
     private async Task DeliverTogetherAsync(string ids)
     {
         var gate = _gate = new Gate();

@@ -6,8 +6,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Handles several events of one type with one final commit. Each call gets the handler from its own service scope.</summary>
 /// <typeparam name="T">The event type.</typeparam>
 /// <remarks>
-/// If a batch fails, the handler gets each of its events again, in a batch of one. Only these calls count as deliveries, and they follow the
-/// rules of <see cref="IEventHandler{T}"/>. See docs/streams.md.
+/// If a batch fails, the handler gets each of its events again, in a batch of one. Only these calls count as deliveries, and they follow
+/// the rules of <see cref="IEventHandler{T}"/>. See docs/streams.md.
 /// </remarks>
 public interface IBatchHandler<T>
     where T : class
@@ -24,8 +24,7 @@ public interface IBatchHandler<T>
 /// <typeparam name="T">The event type.</typeparam>
 /// <param name="Message">The event.</param>
 /// <param name="Context">The id, the headers and the delivery count. The context's own methods for writing throw.</param>
-public sealed record BatchedEvent<T>(T Message, EventContext Context)
-    where T : class;
+public sealed record BatchedEvent<T>(T Message, EventContext Context);
 
 /// <summary>The events for one call of an <see cref="IBatchHandler{T}"/>. Safe for concurrent use.</summary>
 /// <typeparam name="T">The event type.</typeparam>

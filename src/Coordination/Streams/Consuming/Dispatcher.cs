@@ -110,7 +110,7 @@ internal sealed class Dispatcher(
         }
     }
 
-    /// <summary>Handles the waiting entries together or, if that fails, one at a time. Returns the entries that now have the turn.</summary>
+    /// <summary>Handles the waiting entries together or, if that fails, one at a time. Returns the next entry of each key.</summary>
     private async Task<List<InFlightEntry>> HandleBatchAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
     {
         List<InFlightEntry> batch = [];
@@ -130,7 +130,9 @@ internal sealed class Dispatcher(
             var next = first;
             while (next is { WasInBatch: true } && (isHandled || !stopping.IsCancellationRequested))
             {
-                next = await (isHandled ? AcknowledgeAsync(next) : HandleAsync(next, stopping, drained)).ConfigureAwait(false);
+                next = isHandled
+                    ? await AcknowledgeAsync(next).ConfigureAwait(false)
+                    : await HandleAsync(next, stopping, drained).ConfigureAwait(false);
             }
             if (next is not null)
             {
