@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Sends the items that have the same key in order, in batches of limited size. Safe for concurrent use.</summary>
 /// <param name="sizeOf">Returns the approximate number of bytes of an item. An item that is too large for a batch is sent alone.</param>
 /// <param name="sendAsync">Sends a batch. It must not throw. Later items are collected until its task completes.</param>
-internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<TKey, List<TItem>, Task> sendAsync)
+internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<TItem>, Task> sendAsync)
     where TKey : notnull
 {
     // Redis runs no other command during a batch. One of this size takes about 2 ms.
@@ -14,6 +14,12 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<TKey, 
 
     private readonly Lock _lock = new();
     private readonly Dictionary<TKey, Queue<TItem>> _queues = [];
+
+    /// <summary>Gets the time after which a batch no longer delays the next one, for example during a failover.</summary>
+    public TimeSpan MaxDelay { get; init; } = Timeout.InfiniteTimeSpan;
+
+    /// <summary>Gets a value indicating whether the first batch is sent from the thread pool, so that its caller can add more.</summary>
+    public bool YieldsFirst { get; init; }
 
     public void Add(TKey key, TItem item)
     {
@@ -25,35 +31,34 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<TKey, 
                 queue.Enqueue(item);
                 return;
             }
-            queue = new Queue<TItem>();
+            queue = new Queue<TItem>([item]);
             _queues[key] = queue;
         }
-        _ = Background.Start(() => SendAllAsync(key, queue, [item]));
+        _ = Background.Start(() => SendAllAsync(key, queue));
     }
 
-    private async Task SendAllAsync(TKey key, Queue<TItem> queue, List<TItem> batch)
+    private async Task SendAllAsync(TKey key, Queue<TItem> queue)
     {
-        while (batch.Count > 0)
+        if (YieldsFirst)
         {
-            var sending = sendAsync(key, batch);
-            batch = Take(key, queue, onlyIfFull: true);
-            if (batch.Count == 0)
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        }
+        for (var batch = Take(key, queue); batch.Count > 0; batch = Take(key, queue))
+        {
+            var sending = sendAsync(batch);
+            // Otherwise, a slow network would limit the throughput to one batch for each round trip.
+            if (batch.Count < MaxItems)
             {
-                await sending.ConfigureAwait(false);
-                batch = Take(key, queue, onlyIfFull: false);
+                await sending.WaitAsync(MaxDelay).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
 
-    private List<TItem> Take(TKey key, Queue<TItem> queue, bool onlyIfFull)
+    private List<TItem> Take(TKey key, Queue<TItem> queue)
     {
         List<TItem> batch = [];
         lock (_lock)
         {
-            if (onlyIfFull && queue.Count < MaxItems)
-            {
-                return batch;
-            }
             var bytes = 0L;
             while (batch.Count < MaxItems && queue.TryPeek(out var next))
             {

@@ -11,9 +11,6 @@ internal sealed class CommitSender
 {
     private static readonly RedisScript s_commit = RedisScript.Load<CommitSender>("commit", repeatable: true);
 
-    // A call that takes longer, for example during a failover, no longer delays the next one.
-    private static readonly TimeSpan s_maxDelay = TimeSpan.FromMilliseconds(10);
-
     private readonly RedisDeployment _deployment;
     private readonly DurableWriter _writer;
     private readonly DefaultDurability _defaults;
@@ -27,8 +24,7 @@ internal sealed class CommitSender
         _deployment = deployment;
         _writer = writer;
         _defaults = defaults;
-        _batcher = new(static call => call.Bytes, async (_, calls) =>
-            await SendAsync(calls).WaitAsync(s_maxDelay).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing));
+        _batcher = new(static call => call.Bytes, SendAsync) { MaxDelay = TimeSpan.FromMilliseconds(10) };
     }
 
     /// <summary>Sends a commit. Returns the numbers of the checks that have failed; an empty text if it was applied.</summary>

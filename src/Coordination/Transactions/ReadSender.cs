@@ -3,7 +3,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Combines concurrent reads into one <c>MGET</c>. No read waits for the reply to another. Safe for concurrent use.</summary>
+/// <summary>Combines concurrent reads into one <c>MGET</c>. A read that is alone is sent at once. Safe for concurrent use.</summary>
 internal sealed class ReadSender
 {
     private readonly RedisDeployment _deployment;
@@ -13,7 +13,7 @@ internal sealed class ReadSender
     public ReadSender(RedisDeployment deployment)
     {
         _deployment = deployment;
-        _batcher = new(static read => read.Key.Length, StartAsync);
+        _batcher = new(static read => read.Key.Length, SendAsync) { MaxDelay = TimeSpan.FromMilliseconds(1), YieldsFirst = true };
     }
 
     /// <summary>Returns the value of a key or a <see cref="HashField"/>.</summary>
@@ -51,13 +51,6 @@ internal sealed class ReadSender
 
     private Task<RedisValue> GetAloneAsync(string key, CancellationToken cancellationToken)
         => RunAsync(key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), cancellationToken);
-
-    private async Task StartAsync(string prefix, List<Read> reads)
-    {
-        _ = SendAsync(reads);
-        // This continues after the work that is already in the thread pool's queue, which can add more reads.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-    }
 
     private async Task SendAsync(List<Read> reads)
     {

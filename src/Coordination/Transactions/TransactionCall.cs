@@ -174,7 +174,11 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             }
             deadline.ThrowIfCancellationRequested();
             var committing = turn is null ? CommitWithoutLocksAsync(commit) : CommitUnderLocksAsync(commit, turn);
-            var isApplied = await committing.Observed().WaitAsync(cancellationToken).ConfigureAwait(false);
+            if (cancellationToken.CanBeCanceled)
+            {
+                committing = committing.Observed().WaitAsync(cancellationToken);
+            }
+            var isApplied = await committing.ConfigureAwait(false);
             transaction.EndSpans(isSent: isApplied);
             if (!isApplied)
             {

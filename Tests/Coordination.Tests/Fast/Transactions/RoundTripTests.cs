@@ -47,7 +47,7 @@ public sealed class RoundTripTests(RedisFixture redis) : IClassFixture<RedisFixt
         var allAreSent = new TaskCompletionSource();
         List<List<int>> batches = [];
         int[] sizes = [1, .. Enumerable.Repeat(2, 130), 1_000_000, 200_000, 100_000, 3];
-        var batcher = new Batcher<string, int>(size => size, (_, batch) =>
+        var batcher = new Batcher<string, int>(size => size, batch =>
         {
             batches.Add(batch);
             if (batch[^1] == sizes[^1])
