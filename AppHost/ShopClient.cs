@@ -34,7 +34,10 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
     public async Task<string> SellSofasAsync(CancellationToken token)
     {
         await SeedAsync("sofa", token);
+        // A free lock has no waiters, and three sofas could be sold before two buyers meet. The stocktake holds the lock as they arrive.
+        var stocktake = SendAsync(HttpMethod.Post, "sofa/stocktake", content: null, keys.Service, token);
         var orders = await Task.WhenAll(Enumerable.Range(0, 50).Select(buyer => OrderAsync("sofa", buyer, token)));
+        await stocktake;
         return $"{orders.Count(isPlaced => isPlaced)} of 50 buyers got one of the 3 sofas.";
     }
 
@@ -58,10 +61,14 @@ internal sealed class ShopClient(Shop shop, ShopKeys keys)
         return response.IsSuccessStatusCode;
     }
 
-    private async Task PutAsync(string path, object body, CancellationToken token)
+    private Task PutAsync(string path, object body, CancellationToken token)
+        => SendAsync(HttpMethod.Put, path, JsonContent.Create(body), keys.Operator, token);
+
+    private async Task SendAsync(
+        HttpMethod method, string path, HttpContent? content, IResourceBuilder<ParameterResource> key, CancellationToken token)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Put, $"{Products}/{path}") { Content = JsonContent.Create(body) };
-        request.Headers.Authorization = new("Bearer", await keys.Operator.Resource.GetValueAsync(token));
+        using var request = new HttpRequestMessage(method, $"{Products}/{path}") { Content = content };
+        request.Headers.Authorization = new("Bearer", await key.Resource.GetValueAsync(token));
         using var response = (await s_http.SendAsync(request, token)).EnsureSuccessStatusCode();
     }
 }

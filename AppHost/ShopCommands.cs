@@ -17,7 +17,7 @@ internal static class ShopCommands
         shop.Services[ShopService.Inventory].Add("seed", "Seed products", "BoxMultiple",
             "Sets the name, price and stock of chair, table, lamp and sofa.", context => client.SeedAsync(null, context.CancellationToken));
         shop.Services[ShopService.Orders]
-            .Add("sale", "Start a sale", "Flash", "50 buyers compete for 3 sofas. Watch redis.lock.waiters in inventory-api.",
+            .Add("sale", "Start a sale", "Flash", "50 buyers queue for 3 sofas. Watch redis.lock.waiters in inventory-api.",
                 context => client.SellSofasAsync(context.CancellationToken))
             .Add("traffic", "Send steady traffic", "Cart", "Places five orders a second, for two minutes. Meanwhile, crash the Redis primary.",
                 context => client.SendTrafficAsync(120, context.CancellationToken));

@@ -18,8 +18,8 @@ internal enum Refusal { UnknownSku, Differs, PriceChanged, OutOfStock, TooManyUn
 internal sealed record Offer(ReservationLine Line, decimal UnitPrice, Refusal? Refusal = null);
 
 /// <summary>
-/// Reserves items for orders. They stay reserved until an event says that the order was paid or has ended. Every change happens under the
-/// product's lock, so buyers are served in the order of their arrival.
+/// Reserves items for orders. They stay reserved until an event says that the order was paid or has ended. Every change names the
+/// product's lock, so no buyer overtakes one that is waiting.
 /// </summary>
 internal sealed class Stock(IRedisStore store, ILeaseProvider leases, ShopPartitions partitions, IOptions<ReservationOptions> options)
     : IEventHandler<OrderPaid>, IEventHandler<OrderEnded>
