@@ -27,6 +27,37 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
         Assert.NotNull(free);
     }
 
+    [Fact]
+    public async Task Slow_functions_of_one_process_do_not_keep_a_lock_from_another()
+    {
+        await using var host = await StartAsync();
+        await using var other = await StartAsync();
+        var held = await other.Leases.AcquireAsync(_name, s_long);
+        var options = new TransactionOptions { Locks = [_name], Timeout = s_patient.Timeout };
+        var gate = new TaskCompletionSource();
+        var runs = 0;
+        var calls = Enumerable.Range(0, 10).Select(_ => host.Store.TransactAsync(async tx =>
+        {
+            tx.Set("a", new Account(await tx.BalanceAsync("a") + 1));
+            await (Interlocked.Increment(ref runs) > 10 ? gate.Task : Task.CompletedTask);
+            await Task.Delay(50);
+        }, options)).ToList();
+        await Eventually.TrueAsync(() => Volatile.Read(ref runs) == 10, "all functions have run once");
+        await UntilQueuedAsync(host, _name);
+        await held.DisposeAsync();
+        await Eventually.TrueAsync(() => Volatile.Read(ref runs) > 10, "a function runs under the lock");
+        var waiter = other.Leases.AcquireAsync(_name, s_long with { WaitTimeout = s_patient.Timeout });
+        await UntilQueuedAsync(host, _name);
+
+        gate.SetResult();
+
+        await using (await waiter)
+        {
+            Assert.InRange(await other.Store.BalanceAsync("a"), 1, 2);
+        }
+        await Task.WhenAll(calls);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

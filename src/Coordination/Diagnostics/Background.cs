@@ -22,7 +22,11 @@ internal static class Background
     /// <summary>Keeps .NET from reporting the task's exception as unobserved if all callers have stopped waiting for the task.</summary>
     public static Task<T> Observed<T>(this Task<T> task)
     {
-        _ = task.ContinueWith(static t => t.Exception, default, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+        if (!task.IsCompletedSuccessfully)
+        {
+            const TaskContinuationOptions Options = TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously;
+            _ = task.ContinueWith(static t => t.Exception, default, Options, TaskScheduler.Default);
+        }
         return task;
     }
 

@@ -35,4 +35,11 @@ internal sealed class Commit
     public List<string> FreeLocks { get; } = [];
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;
+
+    /// <summary>Gets a value indicating whether a full Redis accepts the commit: it may exceed the limit, or adds no data.</summary>
+    public bool EvenIfFull => MayExceedMemory || (Writes.Values.All(AddsNoData) && Changes.TrueForAll(AddsNoData));
+
+    private static bool AddsNoData(Change change)
+        => change is Change.Write { Stored.Value: null } or Change.Index { Score: null }
+            or Change.Unschedule or Change.Expire or Change.Send;
 }

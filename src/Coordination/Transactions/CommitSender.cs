@@ -84,7 +84,7 @@ internal sealed class CommitSender
         var script = s_commit.WithoutWrites;
         if (needsReceipt)
         {
-            script = calls.TrueForAll(static call => call.MayExceedMemory) ? s_commit.EvenIfFull : s_commit;
+            script = calls.TrueForAll(static call => call.Commit.EvenIfFull) ? s_commit.EvenIfFull : s_commit;
         }
 
         var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
@@ -123,8 +123,6 @@ internal sealed class CommitCall(Commit commit)
 {
     private const int BytesPerArgument = 16;
 
-    private bool _needsMemory;
-
     public Commit Commit => commit;
 
     public List<RedisKey> Keys { get; } = [];
@@ -133,9 +131,6 @@ internal sealed class CommitCall(Commit commit)
 
     /// <summary>Gets the approximate size of the keys and arguments.</summary>
     public long Bytes { get; private set; }
-
-    /// <summary>Gets a value indicating whether a full Redis must accept the commit.</summary>
-    public bool MayExceedMemory => commit.MayExceedMemory || !_needsMemory;
 
     // Callers continue on the thread pool, so that they cannot delay each other.
     public TaskCompletionSource<string> Result { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -153,6 +148,5 @@ internal sealed class CommitCall(Commit commit)
         {
             Bytes += BytesPerArgument + argument.Length();
         }
-        _needsMemory |= operation is "SET" or "HSET" or "XADD" or "ZADD" or "timer";
     }
 }

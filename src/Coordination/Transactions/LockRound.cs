@@ -1,3 +1,5 @@
+using System.Diagnostics;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>Locks that several calls of one process use in turn. The last call to leave releases them.</summary>
@@ -7,11 +9,11 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class LockRound(IStorage storage, Durability? durability)
 {
-    // After this number of calls, other processes get the locks.
-    private const int MaxCalls = 64;
+    // This long after the first commit, other processes get the locks. If calls were counted instead, slow ones could starve them.
+    private static readonly TimeSpan s_admissionPeriod = TimeSpan.FromMilliseconds(25);
 
     private readonly HashSet<string> _writtenKeys = new(StringComparer.Ordinal);
-    private int _calls = 1;
+    private long? _firstCommitAt;
     private int _users = 1;
     private volatile bool _isClosed;
 
@@ -19,7 +21,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
 
     public ReadCache Cache { get; } = new(storage);
 
-    public int CallsLeft => MaxCalls - _calls;
+    private bool IsOver => _firstCommitAt is { } start && Stopwatch.GetElapsedTime(start) > s_admissionPeriod;
 
     public bool Holds(string name) => Leases.Exists(lease => lease.Resource == name);
 
@@ -29,11 +31,11 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
     /// <summary>Admits no further calls, because the cache may contain writes that were not committed.</summary>
     public void Close() => _isClosed = true;
 
-    /// <summary>Adds a call, if the round has room and all its locks. The call must later call <see cref="LeaveAsync"/>.</summary>
+    /// <summary>Adds a call, if the round is open and has all its locks. The call must later call <see cref="LeaveAsync"/>.</summary>
     public bool TryAdmit(IReadOnlyList<string> locks, Durability? callDurability)
     {
         // Commits with another durability travel separately, so they could overtake those whose writes they have read.
-        if (_isClosed || CallsLeft == 0 || callDurability != durability || !locks.All(Holds))
+        if (_isClosed || IsOver || callDurability != durability || !locks.All(Holds))
         {
             return false;
         }
@@ -41,7 +43,6 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
         {
             if (Interlocked.CompareExchange(ref _users, users + 1, users) == users)
             {
-                _calls++;
                 return true;
             }
         }
@@ -51,6 +52,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
     /// <summary>Starts a commit, and shows its writes to the later calls.</summary>
     public Task<CommitOutcome> CommitAsync(Commit commit)
     {
+        _firstCommitAt ??= Stopwatch.GetTimestamp();
         var outcome = storage.CommitAsync(commit);
         foreach (var (key, write) in commit.Writes)
         {

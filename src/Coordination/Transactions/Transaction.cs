@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text;
+using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -137,7 +138,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
-    public void Prefetch(string key) => _ = cache.GetAsync(key);
+    public void Prefetch(string key) => _ = cache.GetAsync(key).Observed();
 
     public void Expire(string key, TimeSpan? timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
 

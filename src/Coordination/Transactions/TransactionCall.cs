@@ -142,7 +142,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
                     Ttl = TimeSpan.FromSeconds(LockTtlSeconds),
                     WaitTimeout = TimeLeft(),
                     OnlyFencedWrites = true,
-                    EvenIfFull = MayExceedMemory,
+                    EvenIfFull = LastRun!.Commit.EvenIfFull,
                 };
                 round.Leases.Add(await store.Leases.AcquireAsync(name, leaseOptions, limit.Token).AsReadAsync().ConfigureAwait(false));
             }

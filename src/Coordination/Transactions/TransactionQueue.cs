@@ -6,6 +6,8 @@ namespace AspireRedis.Coordination;
 /// <remarks>One call of a line has the turn. Only that call waits for the lock in Redis, or runs its function.</remarks>
 internal sealed class TransactionQueue(IStorage storage)
 {
+    private const int MaxPrefetchedCalls = 128;
+
     private static readonly Comparer<Turn> s_byTicket = Comparer<Turn>.Create(static (a, b) => a.Ticket.CompareTo(b.Ticket));
 
     private readonly IStorage _storage = storage;
@@ -95,10 +97,10 @@ internal sealed class TransactionQueue(IStorage storage)
             List<string> wanted = [.. keys];
             lock (queue._lock)
             {
-                wanted.AddRange(line.Waiting.Take(Round.CallsLeft).SelectMany(turn => turn.Keys));
+                wanted.AddRange(line.Waiting.Take(MaxPrefetchedCalls).SelectMany(turn => turn.Keys));
             }
             // The spans of these reads do not belong in the trace of this call.
-            _ = Background.Start(() => wanted.ConvertAll(Round.Cache.GetAsync));
+            _ = Background.Start(() => wanted.ConvertAll(key => Round.Cache.GetAsync(key).Observed()));
         }
 
         /// <summary>Lets the next call run, or stops waiting. Calling this again has no effect.</summary>

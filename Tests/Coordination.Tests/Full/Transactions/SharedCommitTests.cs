@@ -126,6 +126,24 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task Transaction_that_only_deletes_can_wait_for_its_lock_on_a_full_Redis()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
+        await using var host = await StartAsync(own.ConnectionString);
+        await host.Store.TransactAsync(tx => tx.CreditAsync("a"));
+        var held = await host.Leases.AcquireAsync(_name, new LeaseOptions { Ttl = s_patience });
+        await host.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        var deleting = host.Store.WriteAsync(tx => tx.Delete<Account>("a"), new() { Locks = [_name], Timeout = s_patience });
+        await Eventually.TrueAsync(
+            async () => deleting.IsCompleted || await host.Database.KeyExistsAsync(LeaseKeys.Of(_name).Queue), "the transaction waits");
+        await held.DisposeAsync();
+
+        await deleting;
+        Assert.Equal(0, await host.Store.BalanceAsync("a"));
+    }
+
+    [Fact]
     public async Task Commit_that_is_too_large_fails_no_other()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
