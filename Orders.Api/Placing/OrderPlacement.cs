@@ -18,6 +18,8 @@ internal static class OrderPlacement
             {
                 key.IsOptional = true;
                 key.ErrorRetentionPeriod = TimeSpan.FromMinutes(2);
+                // After a failover, a client repeats its request in the other region.
+                key.IgnoreHost = true;
                 key.Caller = UserIdOfAsync;
             })
             .WithTags("Orders").WithSummary("Places an order.")

@@ -177,7 +177,7 @@ internal sealed class MemoryConsumer(
         try
         {
             var context = ContextOf(open);
-            using var last = new Delivery(marks, stream.Name, context, options, logger);
+            using var last = new Delivery(marks, stream.Name, entry.EventName, context, options, logger);
             if (open.GivenUp is not null && await last.TryResumeAsync(_drained.Token).ConfigureAwait(false))
             {
                 open.GivenUp = null;
@@ -188,7 +188,7 @@ internal sealed class MemoryConsumer(
                 ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
             // This throws if the ordering key could not be determined.
             _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
-            using var delivery = new Delivery(marks, stream.Name, context, options, logger)
+            using var delivery = new Delivery(marks, stream.Name, entry.EventName, context, options, logger)
             {
                 Event = route.Decode(entry.Fields),
                 IsGivingUp = open.GivenUp is not null,
@@ -215,7 +215,7 @@ internal sealed class MemoryConsumer(
             var route = RouteOf(batch[0].Entry)!;
             // This throws if an ordering key could not be determined.
             batch.ForEach(open => _ = open.OrderingKey!.Value);
-            var deliveries = batch.ConvertAll(open => new Delivery(marks, stream.Name, ContextOf(open), options, logger)
+            var deliveries = batch.ConvertAll(open => new Delivery(marks, stream.Name, route.EventName, ContextOf(open), options, logger)
             {
                 Event = route.Decode(open.Entry.Fields),
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,

@@ -85,7 +85,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         var epoch = state.Read(() => state.StreamOf(stream).Epochs.GetValueOrDefault(group));
         var parts = state.Read(() => state.StreamOf(stream).Entries.Select(entry => entry.Key).Distinct().ToList());
         return Task.WhenAll(parts.Select(
-            key => Marks.AbandonAllAsync(marks, StreamKeys.MarksOf(stream, key, group, epoch - 1, eventId: ""), cancellationToken)));
+            key => Marks.AbandonAllAsync(marks, StreamKeys.MarksOf(stream, key, group, epoch - 1, null, eventId: ""), cancellationToken)));
     }
 
     private StoredGroup? Find(string stream, string group)

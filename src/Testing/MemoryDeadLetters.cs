@@ -60,7 +60,7 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
         }
         var group = dead.Letter.Group;
         var epoch = stored.Epochs.GetValueOrDefault(group);
-        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Letter.Fields[StreamFields.EventId]);
+        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Entry.EventName, dead.Letter.Fields[StreamFields.EventId]);
     }
 
     private string? Requeue(string stream, string id)

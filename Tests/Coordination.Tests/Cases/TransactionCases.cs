@@ -222,7 +222,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
         await using var host = await StartAsync();
         var name = RecordType.LockOf($"{_name}:{{default}}:a");
         var held = await host.Leases.AcquireAsync(name, s_long);
-        var blocking = Task.Run(() => host.Store.WriteAsync(tx => tx.CreditAsync("a").GetAwaiter().GetResult(), s_patient));
+        var blocking = Task.Run(() => host.Store.WriteAsync(tx => { tx.CreditAsync("a").GetAwaiter().GetResult(); }, s_patient));
         await UntilQueuedAsync(host, name);
 
         await held.DisposeAsync();

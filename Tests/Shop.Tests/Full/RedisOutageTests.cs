@@ -53,7 +53,6 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
         var sku = await _shop.NewProductAsync(stock: 10);
         var before = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
         await _shop.AssertConfirmedAndMailedOnceAsync(before.OrderId);
-        // Let the handlers finish. Even a full Redis accepts their commits, so the next reservation could join one and succeed.
         await _shop.WaitUntilSettledAsync();
 
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");

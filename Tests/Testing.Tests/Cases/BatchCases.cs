@@ -1,7 +1,9 @@
 using System.Collections.Concurrent;
 using AspireRedis.Coordination;
+using AspireRedis.Coordination.Streams.Consuming;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
@@ -139,14 +141,7 @@ public abstract class BatchCases : TestHosts
     [InlineData("a2", "a1")]
     public async Task Batch_commits_nothing_if_one_of_its_events_is_handled_meanwhile(string copied, string other)
     {
-        var copyIsHandled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         bool? isApplied = null;
-        // An event of the other type has the same id, and so shares the marks.
-        _onAudit = async context =>
-        {
-            await context.CommitAsync(tx => CreditAsync(tx, "copy"));
-            copyIsHandled.SetResult();
-        };
         _handle = async batch =>
         {
             if (batch.Events.Count == 1)
@@ -154,8 +149,10 @@ public abstract class BatchCases : TestHosts
                 await CommitAsync(batch);
                 return;
             }
-            await Events.PublishAsync(new Audited("copy"), new() { EventId = copied, IsRepeatable = true });
-            await copyIsHandled.Task.WaitAsync(s_bound);
+            // Another instance handles a copy of one event.
+            var context = batch.Events.Single(credit => credit.Context.EventId == copied).Context;
+            using var copy = new Delivery(Get<IMarkStore>(), Stream, "credited", context, new(), NullLogger.Instance);
+            await copy.Context.CommitAsync(tx => CreditAsync(tx, "copy"));
             isApplied = await CommitAsync(batch);
         };
         await StartBankAsync();

@@ -80,15 +80,151 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Name_that_is_used_several_times_in_one_delivery_commits_once(bool isElsewhere)
+    public async Task Name_that_is_used_twice_in_one_delivery_throws(bool isElsewhere)
     {
-        OnEvent = (_, context, token) => Task.WhenAll(Enumerable.Range(0, 5).Select(
-            async _ => _results.Enqueue(await context.OnceAsync("credit", tx => CreditAsync(tx), token))));
+        OnEvent = async (_, context, token) =>
+        {
+            await context.OnceAsync("credit", tx => CreditAsync(tx), token);
+            await context.OnceAsync("credit", tx => CreditAsync(tx, "bob"), token);
+        };
         await StartBankAsync(isElsewhere);
+
+        await HandleAsync(deadLetters: 1);
+
+        Assert.Contains("already used the name", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Final_commit_waits_for_a_running_named_write_and_fails_with_it(bool failsOnce)
+    {
+        OnEvent = (_, context, token) =>
+        {
+            var gate = new TaskCompletionSource();
+            var named = context.OnceAsync("credit", async tx =>
+            {
+                await gate.Task;
+                await (failsOnce && context.DeliveryCount == 1 ? throw new IOException() : CreditAsync(tx));
+            }, token);
+            var commit = context.CommitAsync(_ => { }, token);
+            gate.SetResult();
+            return Task.WhenAll(named, commit);
+        };
+        await StartBankAsync(isElsewhere: true);
 
         await HandleAsync();
 
-        Assert.Equal((1, 1), (await BalanceAsync(), _results.Count(isApplied => isApplied)));
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Named_write_during_the_final_commit_fails_that_commit()
+    {
+        OnEvent = (_, context, token) =>
+        {
+            var gate = new TaskCompletionSource();
+            var commit = context.CommitAsync(_ => gate.Task, token);
+            var named = context.OnceAsync("credit", tx => CreditAsync(tx), token);
+            gate.SetResult();
+            return Task.WhenAll(commit, named);
+        };
+        await StartBankAsync(isElsewhere: false);
+
+        await HandleAsync(deadLetters: 1);
+
+        Assert.Contains("follows the final commit", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Delivery_waits_for_a_write_that_its_handler_has_abandoned(bool isFinal)
+    {
+        OnEvent = (credited, context, token) =>
+        {
+            _ = isFinal ? context.CommitAsync(CreditSlowlyAsync, token) : context.OnceAsync("credit", CreditSlowlyAsync, token);
+            return isFinal ? throw new PermanentFailureException("Timed out.") : Task.CompletedTask;
+        };
+        _giveUp = context => context.CommitAsync(tx => CreditAsync(tx, "refunds"));
+        await StartBankAsync(isElsewhere: true);
+
+        await HandleAsync();
+
+        Assert.Equal((1, null), (await BalanceAsync(), await BalanceAsync("refunds")));
+    }
+
+    [Fact]
+    public async Task Job_waits_for_a_write_that_it_has_not_awaited()
+    {
+        _job = context =>
+        {
+            _ = context.OnceAsync("credit", CreditSlowlyAsync);
+            return Task.CompletedTask;
+        };
+        await StartAsync(redis => Configure(redis, isElsewhere: true).AddRecurringJob<Scripted>("job", "0 0 29 2 *"));
+
+        await Get<IRecurringJobs>().RunNowAsync("job");
+
+        await SoonAsync(async () => Assert.Contains(
+            (await Get<IRecurringJobs>().GetAsync("job"))!.History, run => run.Outcome == RecurringJobOutcome.Succeeded));
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Task_that_outlives_its_handler_may_make_only_repeatable_writes()
+    {
+        var gate = new TaskCompletionSource();
+        var background = Task.CompletedTask;
+        OnEvent = (_, _, _) =>
+        {
+            background = WriteLaterAsync();
+            return Task.CompletedTask;
+        };
+        await StartBankAsync(isElsewhere: false);
+        await HandleAsync();
+
+        gate.SetResult();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => background);
+        Assert.Equal(1, await BalanceAsync());
+
+        async Task WriteLaterAsync()
+        {
+            await gate.Task;
+            await CreditAsync(options: s_repeatable);
+            await CreditAsync();
+        }
+    }
+
+    [Fact]
+    public async Task Function_that_cannot_be_awaited_is_refused()
+    {
+        await StartAsync();
+        Action<IRedisTransaction> asyncVoid = async tx => await CreditAsync(tx);
+        Type[] types = [typeof(IRedisStore), typeof(EventContext), typeof(EventBatch<Credited>), typeof(IIdempotentRequest)];
+
+        await Assert.ThrowsAsync<ArgumentException>(() => Store.WriteAsync(asyncVoid));
+        await Assert.ThrowsAsync<ArgumentException>(() => Store.TransactAsync(tx => Task.FromResult(CreditAsync(tx))));
+        foreach (var overloads in types.SelectMany(type => type.GetMethods().GroupBy(method => method.Name)))
+        {
+            var takesAction = overloads.SelectMany(method => method.GetParameters()).Any(p => p.ParameterType == asyncVoid.GetType());
+            Assert.Equal(takesAction, overloads.Any(method => method.IsDefined(typeof(ObsoleteAttribute), inherit: false)));
+        }
+    }
+
+    [Fact]
+    public async Task Events_of_two_types_with_one_id_are_no_duplicates()
+    {
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.Stream = Stream)
+            .ConfigureEvent<Audited>(events => events.Stream = Stream)
+            .AddHandler<Credited, Bookkeeper>("bank").AddHandler<Audited, Auditor>("bank"));
+
+        await Events.PublishAsync(new Audited("first"), new() { EventId = "7" });
+        await HandleAsync();
+
+        Assert.Equal(2, await BalanceAsync());
     }
 
     [Theory]
@@ -183,30 +319,48 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Retry_that_commits_in_another_partition_throws(bool usesOwnPartition)
+    public async Task Retry_may_commit_in_another_partition_and_still_stops_duplicates(bool usesOwnPartition)
     {
-        OnEvent = (_, context, token) => context.CommitAsync(async tx =>
+        OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(async tx =>
         {
-            if (context.DeliveryCount == 1)
+            if (Deliveries.Count != 2)
             {
                 await CreditAsync(tx);
-                throw new IOException();
             }
-            if (usesOwnPartition)
+            else if (usesOwnPartition)
             {
                 tx.Publish(new Audited("declined"));
-                return;
             }
-            await CreditAsync(tx, "bob");
-        }, token);
+            else
+            {
+                await CreditAsync(tx, "bob");
+            }
+            if (Deliveries.Count == 1)
+            {
+                throw new IOException();
+            }
+        }, token));
+        await StartBankAsync(isElsewhere: true);
+
+        await HandleAsync();
+        await HandleAsync();
+
+        Assert.Equal([true, false], _results);
+        Assert.Equal((null, usesOwnPartition ? null : 1L), (await BalanceAsync(), await BalanceAsync("bob")));
+        await PassWindowAsync();
+        await AssertNoMarksAsync();
+    }
+
+    [Fact]
+    public async Task Function_that_uses_another_partition_in_each_run_throws()
+    {
+        var runs = 0;
+        OnEvent = (_, context, token) => context.CommitAsync(tx => CreditAsync(tx, $"account-{++runs}"), token);
         await StartBankAsync(isElsewhere: true);
 
         await HandleAsync(deadLetters: 1);
 
-        Assert.Contains(nameof(PartitionException), (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
-        Assert.Equal((null, null), (await BalanceAsync(), await BalanceAsync("bob")));
-        OnEvent = (_, context, token) => context.CommitAsync(_ => { }, token);
-        await RequeueAsync();
+        Assert.Contains("random ids", (await DeadLetters.ListAsync(Stream)).Items[0].Reason, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -366,6 +520,13 @@ public abstract class FinalCommitCases : TestHosts
 
     protected abstract Task AssertNoMarksAsync();
 
+    // The delay only makes it likely that a library that does not wait loses the write.
+    private static async Task CreditSlowlyAsync(IRedisTransaction tx)
+    {
+        await Task.Delay(30);
+        await CreditAsync(tx);
+    }
+
     private static async Task CreditAndFailAsync(Credited credited, EventContext context, CancellationToken token)
     {
         await context.OnceAsync("credit", tx => CreditAsync(tx), token);
@@ -416,6 +577,11 @@ public abstract class FinalCommitCases : TestHosts
             => test._giveUp(context);
 
         public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => test._job(context);
+    }
+
+    private sealed class Auditor : ITransactionalHandler<Audited>
+    {
+        public Task HandleAsync(Audited message, IRedisTransaction tx, EventContext context) => CreditAsync(tx);
     }
 
     private sealed class Bookkeeper : ITransactionalHandler<Credited>

@@ -157,7 +157,7 @@ public abstract class OnceCases : IAsyncLifetime
         }
         // Programs that never reach these outcomes would prove nothing.
         var outcomes = _scenarios.Values.SelectMany(scenario => scenario.Calls).Select(call => call.Failure ?? $"{call.IsApplied}");
-        Assert.Superset(new HashSet<string> { "True", "False", nameof(PartitionException), nameof(RedisOutcomeUnknownException) },
+        Assert.Superset(new HashSet<string> { "True", "False", nameof(InvalidOperationException), nameof(RedisOutcomeUnknownException) },
             outcomes.ToHashSet());
         return violations;
     }

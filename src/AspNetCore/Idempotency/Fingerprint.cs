@@ -19,9 +19,9 @@ internal static class Fingerprint
 
     /// <summary>Hashes the method, the URL and the content of a request whose body is buffered.</summary>
     /// <exception cref="InvalidDataException">The form is invalid.</exception>
-    public static async Task<string> OfAsync(HttpRequest request)
+    public static async Task<string> OfAsync(HttpRequest request, bool ignoreHost)
     {
-        List<string?> parts = [request.Method, request.GetEncodedPathAndQuery()];
+        List<string?> parts = [request.Method, ignoreHost ? null : request.Host.Host.ToUpperInvariant(), request.GetEncodedPathAndQuery()];
         request.Body.Position = 0;
         if (request.HasFormContentType)
         {

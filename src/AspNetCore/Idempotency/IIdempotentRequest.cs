@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>The current request of an endpoint with <c>RequireIdempotencyKey</c>. This is a scoped service.</summary>
@@ -10,7 +12,7 @@ public interface IIdempotentRequest
     /// </summary>
     /// <remarks>
     /// The id belongs to the key's partition. With <see cref="IdempotencyOptions.IsOneTransaction"/>, each attempt has a new id until one
-    /// commits.
+    /// commits. Otherwise, reading the id keeps the key in use, even if the request is invalid or throws.
     /// </remarks>
     string Id { get; }
 
@@ -27,10 +29,10 @@ public interface IIdempotentRequest
     /// <returns>The result that the endpoint should return.</returns>
     /// <exception cref="InvalidOperationException">
     /// The endpoint lacks <c>RequireIdempotencyKey</c>, has already made its final commit, or has begun to send a response. Or the
-    /// response is a stream of events, or is larger than 1 MB. Nothing was committed.
+    /// response is a stream of events, is larger than 1 MB, or cannot be sent. Nothing was committed.
     /// </exception>
     /// <exception cref="PartitionException">
-    /// The function used two partitions, or another one than in an earlier request with this key. With
+    /// The function used two partitions, or another one in each run. With
     /// <see cref="IdempotencyOptions.IsOneTransaction"/>, it used another one than that of the key. Nothing was committed.
     /// </exception>
     Task<CommitResult<TResult>> CommitAsync<TResult>(
@@ -56,7 +58,13 @@ public interface IIdempotentRequest
     Task<bool> OnceAsync(
         string name, Action<IRedisTransaction> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => OnceAsync(name, UnitOfWork.ToFunction(transaction), options, cancellationToken);
+        => OnceAsync(name, TransactionFunction.From(transaction), options, cancellationToken);
+
+    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
+    Task<bool> OnceAsync<TValue>(
+        string name, Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 
     /// <summary>
     /// Erases the stored response of any request, for example together with personal data. A repetition of that request then gets status

@@ -23,12 +23,17 @@ public static class IdempotencyEndpointExtensions
         options.Validate();
         builder.Add(endpoint =>
         {
-            if (endpoint.ApplicationServices.GetService<IServiceProviderIsService>()?.IsService(typeof(IIdempotentRequest)) == false)
-            {
-                throw new InvalidOperationException("RequireIdempotencyKey needs Redis. Call AddRedisCoordination on the host builder.");
-            }
+            ThrowIfRedisIsMissing(endpoint.ApplicationServices);
             endpoint.Metadata.Add(options);
         });
         return builder;
+    }
+
+    internal static void ThrowIfRedisIsMissing(IServiceProvider services)
+    {
+        if (services.GetService<IServiceProviderIsService>()?.IsService(typeof(IIdempotentRequest)) == false)
+        {
+            throw new InvalidOperationException("RequireIdempotencyKey needs Redis. Call AddRedisCoordination on the host builder.");
+        }
     }
 }

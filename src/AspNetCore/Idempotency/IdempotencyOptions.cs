@@ -1,4 +1,5 @@
 using System.Security.Claims;
+using AspireRedis.AspNetCore.Idempotency;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.AspNetCore.Http;
 
@@ -38,13 +39,26 @@ public sealed class IdempotencyOptions
     public TimeSpan WaitTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets the function that identifies the caller. Each caller has its own keys. The function may read the request's body.
+    /// Gets or sets the types of the claims that together identify a signed-in caller, such as <c>tid</c> and <c>oid</c>. Each caller has
+    /// its own keys. The default is an empty list.
     /// </summary>
     /// <remarks>
-    /// The default returns the signed-in user. All anonymous callers share their keys, because a client's address can change between two
-    /// attempts. They must therefore use random keys.
+    /// A request of a signed-in caller throws if the list is empty or a claim is missing, unless you set <see cref="Caller"/>. All anonymous
+    /// callers share their keys, because a client's address can change between two attempts. They must therefore use random keys.
     /// </remarks>
-    public Func<HttpContext, ValueTask<string?>> Caller { get; set; } = static context => new(UserOf(context.User));
+    public IReadOnlyList<string> CallerClaims { get; set; } = [];
+
+    /// <summary>
+    /// Gets or sets a function that identifies the caller, and may read the request's body. The default is null, which uses
+    /// <see cref="CallerClaims"/>.
+    /// </summary>
+    public Func<HttpContext, ValueTask<string?>>? Caller { get; set; }
+
+    /// <summary>
+    /// Gets or sets a value indicating whether a request may be repeated with another host name, such as that of another region. The
+    /// default is false, so such a request gets status 422, because the name may select a tenant.
+    /// </summary>
+    public bool IgnoreHost { get; set; }
 
     /// <summary>
     /// Gets or sets the name of the application that owns the keys. The default is null, which uses the host's application name. Set it
@@ -58,10 +72,23 @@ public sealed class IdempotencyOptions
         OptionRange.CheckTime(
             ErrorRetentionPeriod ?? RetentionPeriod, TimeSpan.FromSeconds(1), RetentionPeriod, nameof(ErrorRetentionPeriod));
         OptionRange.CheckTime(WaitTimeout, TimeSpan.Zero, TimeSpan.FromDays(1));
-        ArgumentNullException.ThrowIfNull(Caller);
+        ArgumentNullException.ThrowIfNull(CallerClaims);
     }
 
-    private static string? UserOf(ClaimsPrincipal user) => user.Identity is not { IsAuthenticated: true } identity ? null
-        : (user.FindFirst(ClaimTypes.NameIdentifier) ?? user.FindFirst("sub")) is { } id ? $"{id.Issuer} {id.Value}"
-        : identity.Name ?? throw new InvalidOperationException("The user has no id and no name. Set IdempotencyOptions.Caller.");
+    internal ValueTask<string?> IdentifyAsync(HttpContext context) => Caller?.Invoke(context) ?? new(Identify(context.User));
+
+    private string? Identify(ClaimsPrincipal user)
+    {
+        if (!user.Identities.Any(identity => identity.IsAuthenticated))
+        {
+            return null;
+        }
+        if (CallerClaims.Count == 0 || CallerClaims.Any(type => user.FindFirst(type) is null))
+        {
+            throw new InvalidOperationException("Idempotency keys belong to their caller, but this signed-in caller cannot be identified. "
+                + "Set IdempotencyOptions.CallerClaims to claims that every caller has, such as 'tid' and 'oid', or 'client_id'. If "
+                + "callers have different claims, set IdempotencyOptions.Caller.");
+        }
+        return Fingerprint.Of(CallerClaims.SelectMany(user.FindAll).Select(claim => Fingerprint.Of(claim.Type, claim.Issuer, claim.Value)));
+    }
 }

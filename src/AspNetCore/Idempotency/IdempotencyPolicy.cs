@@ -11,7 +11,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Wraps each endpoint that requires a key when routing selects it, so that an application needs no middleware.</summary>
 internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
 {
-    private readonly ConditionalWeakTable<RouteEndpoint, RouteEndpoint> _wrapped = [];
+    private readonly ConditionalWeakTable<Endpoint, Endpoint> _wrapped = [];
 
     // Other policies can replace endpoints too.
     public override int Order => int.MaxValue;
@@ -36,7 +36,7 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
         }
         for (var i = 0; i < candidates.Count; i++)
         {
-            if (candidates.IsValidCandidate(i) && candidates[i].Endpoint is RouteEndpoint endpoint)
+            if (candidates.IsValidCandidate(i) && candidates[i].Endpoint is { } endpoint)
             {
                 candidates.ReplaceEndpoint(i, _wrapped.GetValue(endpoint, Wrap), candidates[i].Values);
             }
@@ -44,15 +44,18 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
         return Task.CompletedTask;
     }
 
-    private static RouteEndpoint Wrap(RouteEndpoint endpoint)
+    private static Endpoint Wrap(Endpoint endpoint)
     {
         if (OptionsOf(endpoint.Metadata) is not { } options || endpoint.RequestDelegate is not { } next)
         {
             return endpoint;
         }
         options.Validate();
-        return new RouteEndpoint(
-            context => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options),
-            endpoint.RoutePattern, endpoint.Order, endpoint.Metadata, endpoint.DisplayName);
+        // The endpoints of dynamic and fallback routes have no pattern.
+        return endpoint is RouteEndpoint route
+            ? new RouteEndpoint(RunAsync, route.RoutePattern, route.Order, route.Metadata, route.DisplayName)
+            : new Endpoint(RunAsync, endpoint.Metadata, endpoint.DisplayName);
+
+        Task RunAsync(HttpContext context) => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options);
     }
 }

@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
@@ -18,8 +19,16 @@ internal sealed class IdempotentRequest(
     public const int MaxKeyLength = 255;
 
     private RequestAttempt? _attempt;
+    private string _id = NewId();
 
-    public string Id { get; private set; } = NewId();
+    public string Id
+    {
+        get
+        {
+            _attempt?.KeepId();
+            return _id;
+        }
+    }
 
     private RecordType Claims => records.Of<IdempotencyClaim>();
 
@@ -39,7 +48,7 @@ internal sealed class IdempotentRequest(
         Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
-        ArgumentNullException.ThrowIfNull(transaction);
+        TransactionFunction.Validate(transaction);
         return new(await Attempt.CommitAsync(transaction, options, cancellationToken).ConfigureAwait(false));
     }
 
@@ -90,19 +99,32 @@ internal sealed class IdempotentRequest(
         string fingerprint;
         try
         {
-            fingerprint = await Fingerprint.OfAsync(context.Request).ConfigureAwait(false);
+            fingerprint = await Fingerprint.OfAsync(context.Request, options.IgnoreHost).ConfigureAwait(false);
         }
         catch (InvalidDataException e)
         {
             return IdempotencyProblems.InvalidForm(e.Message);
         }
-        var caller = await options.Caller(context).ConfigureAwait(false);
+        var caller = await options.IdentifyAsync(context).ConfigureAwait(false);
         context.Request.Body.Position = 0;
         var id = Fingerprint.Of(options.ApplicationName ?? host.ApplicationName, caller, key);
         var own = new IdempotencyClaim(NewIdInPartitionOf(id), fingerprint);
         if (!options.IsOneTransaction)
         {
-            return await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
+            try
+            {
+                return await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
+            }
+            catch (Exception e) when (_attempt is null && e is (RedisServerException or TransactionRejectedException))
+            {
+                // A full Redis refuses the lock, but can still replay a response.
+                var known = await KeyClaim.FindAsync(store, id, context.RequestAborted).ConfigureAwait(false);
+                if (known is not null && await FindAnswerAsync(known).ConfigureAwait(false) is { } answer)
+                {
+                    return answer;
+                }
+                throw;
+            }
         }
         if (await KeyClaim.FindAsync(store, id, context.RequestAborted).ConfigureAwait(false) is { } earlier)
         {
@@ -110,7 +132,7 @@ internal sealed class IdempotentRequest(
             return await FindAnswerAsync(earlier).ConfigureAwait(false)
                 ?? await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
         }
-        Id = own.RequestId;
+        _id = own.RequestId;
         using var work = CreateWork(options);
         var claim = new KeyClaim(store, Claims, id, lease: null, own, isFirstAttempt: true);
         _attempt = new RequestAttempt(context, store, work, claim, options, logger)
@@ -125,8 +147,8 @@ internal sealed class IdempotentRequest(
             {
                 return IdempotencyProblems.Reused;
             }
-            Id = first.RequestId;
-            using var firstWork = new RequestWork(marks, PartitionOf(Id), Id, options.RetentionPeriod);
+            _id = first.RequestId;
+            using var firstWork = new RequestWork(marks, PartitionOf(_id), _id, options.RetentionPeriod) { MayExceedMemory = true };
             var firstClaim = new KeyClaim(store, Claims, id, lease: null, first, isFirstAttempt: false);
             var replay = new RequestAttempt(context, store, firstWork, firstClaim, options, logger);
             return await replay.FindEarlierResponseAsync().ConfigureAwait(false);
@@ -148,10 +170,15 @@ internal sealed class IdempotentRequest(
         {
             return IdempotencyProblems.Reused;
         }
-        Id = claim.Stored.RequestId;
+        _id = claim.Stored.RequestId;
         using var work = CreateWork(options);
         _attempt = new RequestAttempt(context, store, work, claim, options, logger);
-        return await _attempt.FindEarlierResponseAsync().ConfigureAwait(false) ?? await _attempt.RunAsync(endpoint).ConfigureAwait(false);
+        if (await _attempt.FindEarlierResponseAsync().ConfigureAwait(false) is { } response)
+        {
+            return response;
+        }
+        await claim.RenewAsync(options.RetentionPeriod, aborted).ConfigureAwait(false);
+        return await _attempt.RunAsync(endpoint).ConfigureAwait(false);
     }
 
     private string PartitionOf(string id) => Claims.Layout.Tags[Claims.Layout.NumberOf(id)];
@@ -160,7 +187,7 @@ internal sealed class IdempotentRequest(
     private string NewIdInPartitionOf(string claimId)
     {
         var partition = PartitionOf(claimId);
-        var id = Id;
+        var id = _id;
         while (PartitionOf(id) != partition)
         {
             id = NewId();
@@ -170,7 +197,7 @@ internal sealed class IdempotentRequest(
 
     private RequestWork CreateWork(IdempotencyOptions options)
     {
-        var work = new RequestWork(marks, PartitionOf(Id), Id, options.RetentionPeriod)
+        var work = new RequestWork(marks, PartitionOf(_id), _id, options.RetentionPeriod)
         {
             AllowsRepeatableWrites = !options.IsOneTransaction,
         };

@@ -47,7 +47,22 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         {
             return null;
         }
-        return await store.TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), null, cancellationToken).ConfigureAwait(false);
+        return await store.TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), new() { EvenIfFull = true }, cancellationToken)
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Restarts the retention period for a later attempt. Otherwise, the key could expire right after its commit.</summary>
+    public Task RenewAsync(TimeSpan period, CancellationToken cancellationToken)
+    {
+        if (isFirstAttempt)
+        {
+            return Task.CompletedTask;
+        }
+        return store.WriteAsync(tx =>
+        {
+            tx.Set(id, stored, period);
+            DeleteFence(tx, lease!);
+        }, new() { Leases = [lease!] }, cancellationToken);
     }
 
     /// <summary>Runs the function of the final commit. Without a lease, also stores the claim in that commit.</summary>

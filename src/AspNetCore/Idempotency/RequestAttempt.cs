@@ -23,10 +23,13 @@ internal sealed class RequestAttempt(
     private volatile StoredResponse? _final;
     private volatile bool _mayHaveChanges;
     private volatile bool _isPassingThrough;
-    private bool _isEnding;
+    private volatile bool _mustKeepId;
 
     /// <summary>Gets the function that returns the response if another request claims the key first.</summary>
     public Func<IdempotencyClaim, Task<IResult>>? AnswerDuplicateAsync { get; init; }
+
+    /// <summary>Keeps the key after an invalid request, because another system may know the request's id.</summary>
+    public void KeepId() => _mustKeepId = !options.IsOneTransaction;
 
     /// <summary>Returns the final response of an earlier attempt; null if there is none.</summary>
     public async Task<IResult?> FindEarlierResponseAsync()
@@ -43,7 +46,7 @@ internal sealed class RequestAttempt(
         if (response?.Durability is { } durability)
         {
             // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the same servers.
-            await work.CommitAsync(_ => Task.FromResult(response.ToBytes()), new() { Durability = durability }, context.RequestAborted)
+            await work.FinishAsync(_ => Task.FromResult(response.ToBytes()), new() { Durability = durability }, context.RequestAborted)
                 .ConfigureAwait(false);
         }
         return response;
@@ -63,9 +66,10 @@ internal sealed class RequestAttempt(
             logger.LogError(e, "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
         }
-        catch (BadHttpRequestException e) when (IsInvalid(e.StatusCode) && !_isPassingThrough)
+        catch (Exception e) when (!_isPassingThrough && !_mustKeepId && !e.IsRedisError())
         {
-            await TryEndWithoutChangesAsync(new(e.StatusCode, [], [])).ConfigureAwait(false);
+            // Middleware may turn the exception into a validation error, which the client then corrects.
+            await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
             throw;
         }
         if (_isPassingThrough)
@@ -95,22 +99,17 @@ internal sealed class RequestAttempt(
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
-        if (_final is not null || _isPassingThrough)
-        {
-            throw new InvalidOperationException($"The named write '{name}' follows the final commit or the start of a stream, which "
-                + "has ended the request. Make the write earlier.");
-        }
         _mayHaveChanges = true;
         return work.OnceAsync(name, function, transaction, cancellationToken);
     }
 
-    public async Task<StoredResponse> CommitAsync<T>(
+    public Task<StoredResponse> CommitAsync<T>(
+        Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        => work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+
+    private async Task<StoredResponse> RenderAndCommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
     {
-        if (_isPassingThrough || Interlocked.Exchange(ref _isEnding, true))
-        {
-            throw new InvalidOperationException("A request has only one final commit, which must come before its response begins.");
-        }
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
         StoredResponse? response = null;
@@ -132,7 +131,6 @@ internal sealed class RequestAttempt(
         {
             // After a timeout, a result could otherwise go on reading from an endless source.
             await rendering.CancelAsync().ConfigureAwait(false);
-            Volatile.Write(ref _isEnding, _final is not null);
         }
 
         async Task<StoredResponse> RenderAsync(IRedisTransaction tx)
@@ -153,13 +151,13 @@ internal sealed class RequestAttempt(
         }
     }
 
-    private static bool IsInvalid(int status) => status is 400 or 401 or 403 or 413 or 415;
+    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
 
     private static bool IsTransient(int status) => status is 408 or 429 or >= 500;
 
     private bool IsBrief(int status) => status >= 400 && options.ErrorRetentionPeriod is not null;
 
-    private bool IsKeptInFull(int status) => !IsInvalid(status) && !IsTransient(status) && !IsBrief(status);
+    private bool IsKeptInFull(int status) => !FreesKey(status) && !IsTransient(status) && !IsBrief(status);
 
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
     {
@@ -176,11 +174,12 @@ internal sealed class RequestAttempt(
         context.RequestAborted = aborted.Token;
         try
         {
-            var body = await recorder.RecordAsync(endpoint).ConfigureAwait(false);
+            var body = await recorder.RecordAsync(_ => work.Writes.RunAsync(() => endpoint(context))).ConfigureAwait(false);
             if (!_isPassingThrough)
             {
                 // After a cancellation, the body may be incomplete.
                 aborted.Token.ThrowIfCancellationRequested();
+                StoredResponse.ThrowIfInvalid(context.Response, body);
             }
             return StoredResponse.Of(context.Response, _inherited, body);
         }
@@ -193,6 +192,7 @@ internal sealed class RequestAttempt(
     /// <summary>Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.</summary>
     private async Task EndWithoutResponseAsync()
     {
+        await work.Writes.EndAsync().ConfigureAwait(false);
         if (_final is null)
         {
             var gone = StoredResponse.Gone with { Status = context.Response.StatusCode };
@@ -223,7 +223,7 @@ internal sealed class RequestAttempt(
     {
         try
         {
-            var isApplied = await work.CommitAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
+            var isApplied = await work.FinishAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
             return isApplied ? null : await GetCommitAsync().ConfigureAwait(false);
         }
         catch (KeyClaim.KeyTakenException e)
@@ -242,7 +242,7 @@ internal sealed class RequestAttempt(
         {
             return false;
         }
-        var ending = IsInvalid(response.Status)
+        var ending = FreesKey(response.Status)
             ? claim.TryFreeAsync()
             : claim.TryRefuseAsync(response, options.ErrorRetentionPeriod!.Value);
         var hasEnded = await ending.ConfigureAwait(false);

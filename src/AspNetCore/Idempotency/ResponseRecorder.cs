@@ -12,6 +12,7 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
 
     private readonly IHttpResponseBodyFeature _original = context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
     private readonly MemoryStream _buffer = new();
+    private RecordedFeatures? _features;
     private bool _isUnbuffered;
     private bool _isPassingThrough;
 
@@ -28,12 +29,19 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
     /// <summary>Runs the code that writes the response, and returns the part of the body that has not been sent.</summary>
     public async Task<byte[]> RecordAsync(RequestDelegate write)
     {
+        using var features = new RecordedFeatures(context.Features);
+        _features = features;
         var body = new BodyFeature(this);
         context.Features.Set<IHttpResponseBodyFeature>(body);
         try
         {
             await write(context).ConfigureAwait(false);
             await body.CompleteAsync().ConfigureAwait(false);
+            await features.StartAsync().ConfigureAwait(false);
+            if (features.IsAborted && !_isPassingThrough)
+            {
+                throw new InvalidOperationException("The response was aborted, so it may be incomplete and is not stored.");
+            }
             return _buffer.ToArray();
         }
         finally
@@ -74,6 +82,7 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
         {
             return _original.Stream;
         }
+        await _features!.StartAsync().ConfigureAwait(false);
         var isEventStream = context.Response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase) == true;
         if (!_isUnbuffered && !isEventStream && _buffer.Length + count <= MaxBytes)
         {

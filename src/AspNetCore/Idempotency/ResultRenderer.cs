@@ -32,6 +32,7 @@ internal static class ResultRenderer
             "The response of a final commit must be stored, so it cannot be a stream of events or larger than 1 MB. Nothing was "
             + "committed. Return a link to the content instead."));
         var body = await recorder.RecordAsync(_ => ExecuteAsync(result, copy)).ConfigureAwait(false);
+        StoredResponse.ThrowIfInvalid(copy.Response, body);
         return StoredResponse.Of(copy.Response, inherited, body);
     }
 
@@ -45,6 +46,10 @@ internal static class ResultRenderer
         if (action is not null || result is IActionResult)
         {
             return ExecuteActionAsync(result, new ActionContext(context, context.GetRouteData(), action ?? new()));
+        }
+        if (result is null)
+        {
+            return Results.Text("null", "application/json; charset=utf-8").ExecuteAsync(context);
         }
         return result is string text ? Results.Text(text).ExecuteAsync(context) : Results.Json(result).ExecuteAsync(context);
     }
@@ -64,6 +69,12 @@ internal static class ResultRenderer
             && !services.GetRequiredService<IOptions<ApiBehaviorOptions>>().Value.SuppressMapClientErrors)
         {
             result = services.GetRequiredService<IClientErrorFactory>().GetClientError(context, error) ?? result;
+        }
+        var produces = context.ActionDescriptor.EndpointMetadata.OfType<ProducesAttribute>().LastOrDefault()
+            ?? context.ActionDescriptor.FilterDescriptors.Select(filter => filter.Filter).OfType<ProducesAttribute>().LastOrDefault();
+        if (result is ObjectResult content)
+        {
+            produces?.SetContentTypes(content.ContentTypes);
         }
         return result.ExecuteResultAsync(context);
     }

@@ -34,6 +34,27 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
         return new(response.StatusCode, headers, body) { Cookies = response.Headers.SetCookie };
     }
 
+    /// <summary>Refuses a response that the server could not send, because each repetition would fail too.</summary>
+    public static void ThrowIfInvalid(HttpResponse response, byte[] body)
+    {
+        foreach (var (name, values) in response.Headers)
+        {
+            var isNameValid = name.Length > 0
+                && name.All(c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c, StringComparison.Ordinal));
+            if (!isNameValid || values.ToString().Any(c => c is not ('\t' or (>= ' ' and <= '~'))))
+            {
+                throw new InvalidOperationException($"The response cannot be sent, because its header '{name}' has an invalid character. "
+                    + "Use only printable ASCII, for example with Uri.EscapeDataString.");
+            }
+        }
+        var expected = response.StatusCode is 204 or 205 or 304 ? 0 : response.ContentLength ?? body.Length;
+        if (body.Length != expected)
+        {
+            throw new InvalidOperationException($"The response cannot be sent, because its body has {body.Length} bytes, but its status or "
+                + $"its Content-Length requires {expected}.");
+        }
+    }
+
     public static StoredResponse FromBytes(byte[] bytes) => JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
 
     public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);

@@ -123,8 +123,9 @@ internal sealed class JobRunner(
                 using var work = store.BeginAttempt(job, id, open).Enter();
                 var scope = ScopedLease.CreateScope(scopes, lease);
                 await using var disposal = scope.ConfigureAwait(false);
-                await ((IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class))
-                    .RunAsync(new(job.Name, state.Argument, open.Occurrence) { Work = work }, ending.Token).ConfigureAwait(false);
+                var instance = (IRecurringJob)scope.ServiceProvider.GetRequiredService(job.Class);
+                var context = new RecurringJobContext(job.Name, state.Argument, open.Occurrence) { Work = work };
+                await work.Writes.RunAsync(() => instance.RunAsync(context, ending.Token)).ConfigureAwait(false);
                 return Judge(null);
             }
             catch (Exception e)

@@ -17,8 +17,8 @@ public abstract record AttemptContext
 
     /// <summary>Runs a named write: a transaction that takes effect once for this event, or for this occurrence of a job.</summary>
     /// <remarks>
-    /// The function may run in every attempt, but only one run is committed, even if it changes nothing. Every run must use the same
-    /// partition. The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too. See docs/once.md.
+    /// The function may run in every attempt, but only one run is committed, even if it changes nothing. If the call throws, you may
+    /// call it again. The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too. See docs/once.md.
     /// </remarks>
     /// <param name="name">The name, with 1 to 256 characters. It alone identifies the write, also in a later version of your code.</param>
     /// <param name="transaction">The function. If it throws, nothing is committed, and the name remains unused.</param>
@@ -26,8 +26,8 @@ public abstract record AttemptContext
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
     /// <returns>true if this call applied the write; false if an earlier call did, or if the work has already finished.</returns>
     /// <exception cref="ArgumentException">The name is empty or too long, or the options declare the write repeatable.</exception>
-    /// <exception cref="PartitionException">An earlier run of the function chose another partition, and did not commit.</exception>
-    /// <exception cref="InvalidOperationException">The attempt has ended, or has already made its final commit.</exception>
+    /// <exception cref="PartitionException">The function used another partition in each run.</exception>
+    /// <exception cref="InvalidOperationException">The attempt has ended, has used this name, or has begun its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> OnceAsync(
         string name, Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null,
@@ -43,11 +43,17 @@ public abstract record AttemptContext
     public Task<bool> OnceAsync(
         string name, Action<IRedisTransaction> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => OnceAsync(name, UnitOfWork.ToFunction(transaction), options, cancellationToken);
+        => OnceAsync(name, TransactionFunction.From(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> OnceAsync(string name, Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
         => OnceAsync(name, transaction, null, cancellationToken);
+
+    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
+    public Task<bool> OnceAsync<TValue>(
+        string name, Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 
     /// <summary>Compares only the public properties, so that two attempts can have equal contexts.</summary>
     public virtual bool Equals(AttemptContext? other) => EqualityContract == other?.EqualityContract;

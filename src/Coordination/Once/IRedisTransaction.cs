@@ -33,7 +33,7 @@ public interface IRedisTransaction
     /// <param name="message">The event.</param>
     /// <param name="headers">Texts that handlers find in <see cref="EventContext.Headers"/>; null for none.</param>
     /// <param name="eventId">
-    /// The id of the event; null for a new UUID. A handler's transactions take effect once for all events with the same id.
+    /// The id of the event; null for a new UUID. A handler's transactions take effect once for all events with the same type and id.
     /// </param>
     void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
         where T : class;

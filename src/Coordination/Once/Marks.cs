@@ -5,8 +5,9 @@ namespace AspireRedis.Coordination;
 /// <summary>Remembers which named writes and which final commit of a unit of work have taken effect. Safe for concurrent use.</summary>
 /// <remarks>
 /// A commit cannot span partitions, so each partition that the work writes to has a hash. A write sets its own field there, in the same
-/// commit. The value is the hash tag, followed by a result if there is one. Before a write in another partition, the same field of the home
-/// hash records that partition. A retry therefore finds the mark, and so does the code that lets the marks expire.
+/// commit. The value is the hash tag, followed by a result if there is one. Each write starts in the home hash. To run elsewhere, it sets
+/// its field to the tag of that partition instead, and continues there. A field is set only once, so all attempts follow the same chain, and
+/// only one can commit at its end. The home hash lists all partitions, so that the marks can expire.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="keys">The keys.</param>
@@ -72,20 +73,10 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         return new Mark(state, Encoding.UTF8.GetString(value.Span[..tagLength]), value[tagLength..].ToArray());
     }
 
-    /// <summary>Reads a mark, and waits until it is durable.</summary>
-    public Task<Mark> FindAsync(string partition, string field, CancellationToken cancellationToken)
-        => store.TransactAsync(work, tx => ReadAsync(tx, partition, field), null, cancellationToken);
-
     /// <summary>Returns the result of the final commit, once it is durable; null if the work has not finished.</summary>
     public async Task<byte[]?> FindCommitAsync(CancellationToken cancellationToken)
     {
-        var mark = await FindAsync(keys.Home, FinalCommit, cancellationToken).ConfigureAwait(false);
-        if (mark.Partition is { } partition && partition != keys.Home)
-        {
-            var isClosed = mark.State.IsClosed;
-            mark = await FindAsync(partition, FinalCommit, cancellationToken).ConfigureAwait(false);
-            return isClosed || mark.IsTaken ? mark.Result : null;
-        }
+        var (_, mark) = await FollowCommitAsync(cancellationToken).ConfigureAwait(false);
         return mark.IsTaken ? mark.Result : null;
     }
 
@@ -114,36 +105,45 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         }
     }
 
-    /// <summary>Records the partition of a write, unless the write already has one.</summary>
-    /// <returns>The recorded partition; null if the work has finished.</returns>
-    public Task<string?> RecordPartitionAsync(string field, string partition, CancellationToken cancellationToken)
-        => UpdateAsync(keys.Home, async tx =>
+    /// <summary>Makes a slot point to another partition, unless it is already set.</summary>
+    /// <returns>The partition to which the slot points; null if the write was applied in this slot, or the work has finished.</returns>
+    public async Task<string?> ForwardAsync(MarkSlot slot, string target, CancellationToken cancellationToken)
+    {
+        var isHome = slot.Partition == keys.Home;
+        if (!isHome && target != keys.Home && !await TryListAsync(target, cancellationToken).ConfigureAwait(false))
         {
-            var mark = await ReadAsync(tx, keys.Home, field).ConfigureAwait(false);
+            return null;
+        }
+        return await UpdateAsync(slot.Partition, async tx =>
+        {
+            var mark = await ReadAsync(tx, slot.Partition, slot.Field).ConfigureAwait(false);
             if (mark.State.IsClosed)
             {
                 return null;
             }
             if (mark.Partition is null)
             {
-                WriteField(tx, keys.Home, field, partition, []);
-                Advance(tx, mark.State, PhaseOf(field), partition);
+                WriteField(tx, slot.Partition, slot.Field, target, []);
+                if (isHome)
+                {
+                    Advance(tx, mark.State, PhaseOf(slot.Write), target);
+                }
             }
-            Keep(tx, keys.Home);
-            return mark.Partition ?? partition;
-        }, cancellationToken);
+            Keep(tx, slot.Partition);
+            return mark.Partition == slot.Partition ? null : mark.Partition ?? target;
+        }, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Overwrites the result of the final commit, if there is one.</summary>
     public async Task ReplaceResultAsync(byte[] result, CancellationToken cancellationToken)
     {
-        var home = await FindAsync(keys.Home, FinalCommit, cancellationToken).ConfigureAwait(false);
-        var partition = home.Partition ?? keys.Home;
-        await UpdateAsync(partition, async tx =>
+        var (slot, _) = await FollowCommitAsync(cancellationToken).ConfigureAwait(false);
+        await UpdateAsync(slot.Partition, async tx =>
         {
-            var mark = await ReadAsync(tx, partition, FinalCommit).ConfigureAwait(false);
+            var mark = await ReadAsync(tx, slot.Partition, slot.Field).ConfigureAwait(false);
             if (mark.IsTaken)
             {
-                WriteField(tx, partition, FinalCommit, partition, result);
+                WriteField(tx, slot.Partition, slot.Field, mark.Partition ?? slot.Partition, result);
             }
             return true;
         }, cancellationToken).ConfigureAwait(false);
@@ -189,6 +189,36 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     private bool IsFinalAtHome(string partition, string field) => field == FinalCommit && partition == keys.Home;
 
+    /// <summary>Returns the last slot of the final commit and its mark, once that is durable.</summary>
+    private async Task<(MarkSlot Slot, Mark Mark)> FollowCommitAsync(CancellationToken cancellationToken)
+    {
+        var slot = new MarkSlot(keys.Home, FinalCommit);
+        MarkState? closed = null;
+        while (true)
+        {
+            var mark = await store.TransactAsync(work, tx => ReadAsync(tx, slot.Partition, slot.Field), null, cancellationToken)
+                .ConfigureAwait(false);
+            closed ??= mark.State.IsClosed ? mark.State : null;
+            if (mark.Partition is null || mark.Partition == slot.Partition)
+            {
+                return (slot, mark with { State = closed ?? mark.State });
+            }
+            slot = slot.Next(mark.Partition);
+        }
+    }
+
+    /// <summary>Adds a partition to the list in the home hash. Returns false if the work has finished.</summary>
+    private Task<bool> TryListAsync(string partition, CancellationToken cancellationToken) => UpdateAsync(keys.Home, async tx =>
+    {
+        var state = await ReadStateAsync(tx, keys.Home).ConfigureAwait(false);
+        if (!state.IsClosed)
+        {
+            Advance(tx, state, MarkPhase.Open, partition);
+            Keep(tx, keys.Home);
+        }
+        return !state.IsClosed;
+    }, cancellationToken);
+
     private Task<bool> ExpireHomeAsync(TimeSpan period, CancellationToken cancellationToken) => UpdateAsync(keys.Home, tx =>
     {
         tx.Expire(keys.HomeKey, period);
@@ -226,6 +256,17 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
             tx.Use(keys.KeyIn(partition));
             return function(tx);
         }, null, cancellationToken);
+}
+
+/// <summary>One field in the chain of a write.</summary>
+/// <param name="Partition">The partition of the hash.</param>
+/// <param name="Write">The name of the chain's first field.</param>
+/// <param name="Step">The position in the chain, which may return to a partition.</param>
+internal sealed record MarkSlot(string Partition, string Write, int Step = 0)
+{
+    public string Field => Step < 2 ? Write : $"{Step}:{Write}";
+
+    public MarkSlot Next(string partition) => new(partition, Write, Step + 1);
 }
 
 /// <summary>What one partition knows about a write.</summary>

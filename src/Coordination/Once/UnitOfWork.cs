@@ -7,12 +7,11 @@ namespace AspireRedis.Coordination;
 internal class UnitOfWork : IDisposable
 {
     private const int MaxNameLength = 256;
+    private const int MaxSteps = 100;
 
     private static readonly AsyncLocal<UnitOfWork?> s_current = new();
 
     private readonly IMarkStore _store;
-    private bool _isCommitTaken;
-    private volatile bool _hasEnded;
 
     /// <summary>Initializes an attempt.</summary>
     /// <param name="store">The store.</param>
@@ -24,10 +23,12 @@ internal class UnitOfWork : IDisposable
         Marks = new Marks(store, keys, lifetime, this);
     }
 
-    /// <summary>Gets the attempt of the calling code; null if there is none. Tasks that outlive their attempt have none.</summary>
-    public static UnitOfWork? Current => s_current.Value is { _hasEnded: false } work ? work : null;
+    /// <summary>Gets the attempt of the calling code, even if the code has outlived it; null if there is none.</summary>
+    public static UnitOfWork? Current => s_current.Value;
 
     public Marks Marks { get; }
+
+    public AttemptWrites Writes { get; } = new();
 
     /// <summary>Gets the advice for a write that is not declared.</summary>
     public virtual string Remedy => "A job can run again, so each write must say whether it repeats. Use context.OnceAsync(name, ...) "
@@ -51,9 +52,6 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets a value indicating whether the final commit has returned in this attempt.</summary>
     public bool HasCommitted { get; private set; }
 
-    /// <summary>Gets or sets a value indicating whether this attempt has tried to commit a change.</summary>
-    public bool MayHaveWritten { get; set; }
-
     /// <summary>Gets or sets a value indicating whether this attempt has found marks, or has tried to write one.</summary>
     public bool MayHaveMarks { get; set; }
 
@@ -66,20 +64,13 @@ internal class UnitOfWork : IDisposable
     /// <summary>Leaves the current attempt for the rest of the calling method, whose writes are the library's own.</summary>
     public static void Suppress() => s_current.Value = null;
 
-    public static Func<IRedisTransaction, Task> ToFunction(Action<IRedisTransaction> transaction)
-    {
-        ArgumentNullException.ThrowIfNull(transaction);
-        return tx =>
-        {
-            transaction(tx);
-            return Task.CompletedTask;
-        };
-    }
+    /// <summary>Returns the attempt whose rules apply to a transaction. Repeatable writes are free once the attempt has ended.</summary>
+    public static UnitOfWork? Of(TransactionOptions options) => options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
     public UnitOfWork Enter() => s_current.Value = this;
 
-    public void Dispose() => _hasEnded = true;
+    public void Dispose() => Writes.Close();
 
     /// <inheritdoc cref="AttemptContext.OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> OnceAsync(
@@ -87,34 +78,24 @@ internal class UnitOfWork : IDisposable
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(name.Length, MaxNameLength, nameof(name));
-        if (HasCommitted)
-        {
-            throw new InvalidOperationException($"The named write '{name}' follows the final commit, so a crash could lose it. Make it "
-                + "before the final commit, or publish an event for it there.");
-        }
-        return WriteAsync(Marks.NamePrefix + name, WithoutResult(function), options, cancellationToken);
+        var write = WithoutResult(function);
+        return Writes.RunNamedAsync(name, () => WriteAsync(Marks.NamePrefix + name, write, options, cancellationToken));
     }
 
-    /// <summary>Runs the final commit, and stores the bytes that its function returns. If it throws, the caller can retry.</summary>
+    /// <summary>Runs the application's final commit. If it throws, the caller can retry.</summary>
     /// <returns>true if this call has committed; false if the work had already finished.</returns>
-    public async Task<bool> CommitAsync(
+    public Task<bool> CommitAsync(
+        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        => Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
+
+    /// <summary>Makes the final commit, also after the attempt has ended, and stores the bytes that its function returns.</summary>
+    /// <inheritdoc cref="CommitAsync"/>
+    public async Task<bool> FinishAsync(
         Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
     {
-        if (Interlocked.Exchange(ref _isCommitTaken, true))
-        {
-            throw new InvalidOperationException("CommitAsync was called twice, but there is only one final commit. Make all changes in "
-                + "one call, or use OnceAsync for the earlier ones.");
-        }
-        try
-        {
-            var isApplied = await WriteAsync(CommitField, function, options, cancellationToken).ConfigureAwait(false);
-            HasCommitted = true;
-            return isApplied;
-        }
-        finally
-        {
-            Volatile.Write(ref _isCommitTaken, HasCommitted);
-        }
+        var isApplied = await WriteAsync(CommitField, function, options, cancellationToken).ConfigureAwait(false);
+        HasCommitted = true;
+        return isApplied;
     }
 
     /// <inheritdoc cref="Marks.FindCommitAsync"/>
@@ -143,49 +124,48 @@ internal class UnitOfWork : IDisposable
     private async Task<bool> WriteAsync(
         string field, Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
     {
-        if (_hasEnded)
-        {
-            throw new InvalidOperationException("The attempt has ended. Await each write before the handler, job or endpoint returns.");
-        }
         if (options is { IsRepeatable: true })
         {
             throw new ArgumentException("A named write or a final commit happens once, so it cannot be repeatable.", nameof(options));
         }
         MayHaveMarks = true;
-        var outcome = await TryInAsync(Marks.Keys.Home).ConfigureAwait(false);
-        if (outcome.OtherPartition is not { } chosen)
+        var slot = new MarkSlot(Marks.Keys.Home, field);
+        string? wanted = null;
+        while (slot.Step < MaxSteps)
         {
-            IsClosedAtHome |= outcome.IsClosed;
-            return outcome.IsApplied;
+            var outcome = await _store.TransactAsync(this, tx => RunAsync(tx, slot, function), options, cancellationToken)
+                .ConfigureAwait(false);
+            var next = outcome.Recorded;
+            if (outcome.Chosen is { } chosen)
+            {
+                wanted ??= chosen;
+                if (chosen != wanted)
+                {
+                    break;
+                }
+                if (chosen != Marks.Keys.Home && OtherPartitionRemedy is { } remedy)
+                {
+                    throw new PartitionException(
+                        $"Nothing was written, because the commit uses {chosen} instead of {Marks.Keys.Home}. {remedy}");
+                }
+                next = await Marks.ForwardAsync(slot, chosen, cancellationToken).ConfigureAwait(false);
+            }
+            if (next is null)
+            {
+                IsClosedAtHome |= outcome.IsClosed && slot.Step == 0;
+                return outcome.IsApplied;
+            }
+            slot = slot.Next(next);
         }
-        if (OtherPartitionRemedy is { } remedy)
-        {
-            throw new PartitionException($"Nothing was written, because the commit uses {chosen} instead of {Marks.Keys.Home}. {remedy}");
-        }
-        if (await Marks.RecordPartitionAsync(field, chosen, cancellationToken).ConfigureAwait(false) is not { } recorded)
-        {
-            return false;
-        }
-        outcome = await TryInAsync(recorded).ConfigureAwait(false);
-        if (outcome.OtherPartition is null)
-        {
-            return outcome.IsApplied;
-        }
-        if ((await Marks.FindAsync(recorded, field, cancellationToken).ConfigureAwait(false)).IsTaken)
-        {
-            return false;
-        }
-        throw new PartitionException($"The write '{field}' uses the partition {outcome.OtherPartition}, but an earlier run chose "
-            + $"{recorded} and could still commit there. Use the same partition in every run: do not create random ids in the function.");
-
-        Task<Outcome> TryInAsync(string partition)
-            => _store.TransactAsync(this, tx => RunAsync(tx, partition, field, function), options, cancellationToken);
+        throw new PartitionException($"The write '{field}' keeps changing its partition. Do not create random ids in its function.");
     }
 
     /// <summary>Runs the application's function, and then keeps its changes only if the write has no mark yet.</summary>
     /// <remarks>The mark is awaited last, so that its read shares a round trip with the function's first read.</remarks>
-    private async Task<Outcome> RunAsync(IRawTransaction tx, string partition, string field, Func<IRedisTransaction, Task<byte[]>> function)
+    private async Task<Outcome> RunAsync(IRawTransaction tx, MarkSlot slot, Func<IRedisTransaction, Task<byte[]>> function)
     {
+        var partition = slot.Partition;
+        var field = slot.Field;
         byte[] result = [];
         ExceptionDispatchInfo? failure = null;
         Marks.Prefetch(tx, partition, field);
@@ -202,7 +182,7 @@ internal class UnitOfWork : IDisposable
         if (tx.Partition is { } chosen && chosen != partition)
         {
             tx.DiscardChanges();
-            return new Outcome { OtherPartition = chosen };
+            return new Outcome { Chosen = chosen };
         }
 
         var mark = await Marks.ReadAsync(tx, partition, field).ConfigureAwait(false);
@@ -210,6 +190,10 @@ internal class UnitOfWork : IDisposable
         if (!mark.IsTaken)
         {
             failure?.Throw();
+            if (slot.Write == CommitField)
+            {
+                Writes.ThrowIfWriteCameLate();
+            }
             Marks.Write(tx, partition, field, result, mark.State);
             return new Outcome { IsApplied = true, IsClosed = isAlone && field == Marks.FinalCommit };
         }
@@ -219,12 +203,13 @@ internal class UnitOfWork : IDisposable
             return new Outcome { IsClosed = isAlone };
         }
         Marks.Keep(tx, partition);
-        return new Outcome { OtherPartition = mark.Partition == partition ? null : mark.Partition };
+        return new Outcome { Recorded = mark.Partition == partition ? null : mark.Partition };
     }
 
     /// <summary>The result of running a write in one partition.</summary>
     /// <param name="IsApplied">true if the changes were committed.</param>
     /// <param name="IsClosed">true if the hash is closed, and lists no other partition.</param>
-    /// <param name="OtherPartition">The partition in which the write must run instead; null if there is none.</param>
-    private readonly record struct Outcome(bool IsApplied, bool IsClosed, string? OtherPartition);
+    /// <param name="Chosen">The other partition that the function has used; null if there is none.</param>
+    /// <param name="Recorded">The other partition to which the mark points; null if there is none.</param>
+    private readonly record struct Outcome(bool IsApplied, bool IsClosed, string? Chosen, string? Recorded);
 }

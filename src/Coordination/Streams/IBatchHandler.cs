@@ -70,9 +70,15 @@ public sealed class EventBatch<T>
     [OverloadResolutionPriority(1)]
     public Task<bool> CommitAsync(
         Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => CommitAsync(UnitOfWork.ToFunction(transaction), options, cancellationToken);
+        => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
         => CommitAsync(transaction, null, cancellationToken);
+
+    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
+    public Task<bool> CommitAsync<TValue>(
+        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 }

@@ -93,14 +93,15 @@ public sealed record EventContext(string EventId) : AttemptContext
 
     /// <summary>Runs the final commit: a transaction that also marks the event as handled, even if it changes nothing.</summary>
     /// <remarks>
-    /// When the call has returned, the event is not retried, even if the handler throws. If the call throws, you may call it again. Every
-    /// run of the function must use the same partition. The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too.
+    /// When the call has returned, the event is not retried, even if the handler throws. If the call throws, you may call it again. The
+    /// call first waits for running named writes, and throws if one fails.
+    /// The rules and exceptions of <c>IRedisStore.TransactAsync</c> apply too.
     /// </remarks>
     /// <param name="transaction">The function. If it throws, nothing is committed.</param>
     /// <param name="options">The locks, the durability and the timeout; null for the defaults.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
     /// <returns>true if this call committed; false if the event was already handled, in which case nothing changed.</returns>
-    /// <exception cref="PartitionException">An earlier run of the function chose another partition, and did not commit.</exception>
+    /// <exception cref="PartitionException">The function used another partition in each run.</exception>
     /// <exception cref="InvalidOperationException">The delivery has ended, or has already made its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> CommitAsync(
@@ -115,9 +116,15 @@ public sealed record EventContext(string EventId) : AttemptContext
     [OverloadResolutionPriority(1)]
     public Task<bool> CommitAsync(
         Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => CommitAsync(UnitOfWork.ToFunction(transaction), options, cancellationToken);
+        => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
         => CommitAsync(transaction, null, cancellationToken);
+
+    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
+    public Task<bool> CommitAsync<TValue>(
+        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 }

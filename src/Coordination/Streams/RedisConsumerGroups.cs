@@ -156,7 +156,7 @@ internal sealed class RedisConsumerGroups(
     private Task<bool[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
         => InEachPartAsync(stream, group, async part =>
         {
-            var keys = StreamKeys.MarksOf(stream, part.Key, group, epoch, eventId: "");
+            var keys = StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: "");
             await Marks.AbandonAllAsync(marks, keys, cancellationToken).ConfigureAwait(false);
             return true;
         }, cancellationToken);

@@ -124,7 +124,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         var (part, _) = (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false))!.Value;
         var epoch = await RedisConsumerGroups.EpochAsync(deployment, part, letter.Group, cancellationToken).ConfigureAwait(false);
         var eventId = letter.Fields.GetValueOrDefault(StreamFields.EventId, $"{part.Key}:{letter.EntryId}");
-        return new Marks(marks, StreamKeys.MarksOf(stream, part.Key, letter.Group, epoch, eventId));
+        var eventName = letter.Fields.GetValueOrDefault(StreamFields.EventType);
+        return new Marks(marks, StreamKeys.MarksOf(stream, part.Key, letter.Group, epoch, eventName, eventId));
     }
 
     /// <summary>Returns the partition and the entry id that a dead letter's id consists of; null if the id is invalid.</summary>

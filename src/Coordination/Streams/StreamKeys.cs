@@ -41,9 +41,14 @@ internal static partial class StreamKeys
     /// <param name="stream">The key of the event's partition.</param>
     /// <param name="group">The name of the group.</param>
     /// <param name="epoch">The epoch of the group.</param>
+    /// <param name="eventName">The name of the event's type; null if the entry has none.</param>
     /// <param name="eventId">The id of the event.</param>
-    public static MarkKeys MarksOf(string name, string stream, string group, long epoch, string eventId)
-        => new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{eventId}") { Owner = "events", Generation = epoch };
+    public static MarkKeys MarksOf(string name, string stream, string group, long epoch, string? eventName, string eventId)
+        => new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{Escape(eventName ?? "")}:{eventId}")
+        {
+            Owner = "events",
+            Generation = epoch,
+        };
 
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";

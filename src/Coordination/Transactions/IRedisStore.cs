@@ -61,6 +61,12 @@ public interface IRedisStore
         Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
         => TransactAsync(transaction, options, cancellationToken);
 
+    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
+    Task WriteAsync<TValue>(
+        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
+
     /// <summary>Returns the current value of a record; null if it does not exist.</summary>
     /// <remarks>
     /// This method waits for no lock and no replica, so a failover can still lose the value. Base decisions on a transaction instead.

@@ -41,8 +41,8 @@ internal sealed class RedisStore(
         Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
-        ArgumentNullException.ThrowIfNull(transaction);
-        var call = new TransactionCall<TResult>(this, transaction, options ?? s_defaults) { Work = UnitOfWork.Current };
+        TransactionFunction.Validate(transaction);
+        var call = new TransactionCall<TResult>(this, transaction, options ?? s_defaults) { Work = UnitOfWork.Of(options ?? s_defaults) };
         return Start(call, options, cancellationToken);
     }
 
@@ -52,7 +52,7 @@ internal sealed class RedisStore(
 
     public Task WriteAsync(
         Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
-        => TransactAsync(UnitOfWork.ToFunction(transaction), options, cancellationToken);
+        => TransactAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     Task<T> IMarkStore.TransactAsync<T>(
         UnitOfWork? work, Func<IRawTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)

@@ -176,6 +176,10 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             var committing = turn is null ? CommitWithoutLocksAsync(commit) : CommitUnderLocksAsync(commit, turn);
             if (cancellationToken.CanBeCanceled)
             {
+                if (UsesMarks)
+                {
+                    Work?.Writes.AddSentCommit(committing);
+                }
                 committing = committing.Observed().WaitAsync(cancellationToken);
             }
             var isApplied = await committing.ConfigureAwait(false);
@@ -357,7 +361,6 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
-        work.MayHaveWritten = true;
         // Otherwise, an instance that has lost its partition could commit an earlier event after a later one.
         if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == commit.Partition)
         {

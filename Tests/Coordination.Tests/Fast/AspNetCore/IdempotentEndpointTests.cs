@@ -1,3 +1,4 @@
+using System.Security.Claims;
 using AspireRedis.Harness;
 using Microsoft.AspNetCore.Antiforgery;
 using Microsoft.AspNetCore.Builder;
@@ -7,6 +8,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.Mvc.ApiExplorer;
+using Microsoft.AspNetCore.Mvc.Filters;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -41,6 +43,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [InlineData("file")]
     [InlineData("problem")]
     [InlineData("empty")]
+    [InlineData("null")]
     public async Task Final_commit_sends_each_kind_of_result_as_an_ordinary_endpoint_does(string kind)
     {
         await StartAsync(app =>
@@ -58,8 +61,9 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         Assert.Equal([expected, expected, expected], [await PostAsync(), await PostAsync(), await PostAsync(key: null)]);
         Assert.Equal(2, await Store.BalanceAsync("a"));
 
-        object Create() => kind switch
+        object? Create() => kind switch
         {
+            "null" => null,
             "text" => "held",
             "value" => new Account(7),
             "route" => TypedResults.CreatedAtRoute(new Account(7), "account", new { id = "a" }),
@@ -83,6 +87,146 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
         // The action's attribute overrides the options of MapControllers.
         Assert.Equal(400, (await PostAsync("/accounts/b", key: null)).Status);
         Assert.Equal(await PostAsync("/numbers", key: "number"), await PostAsync("/numbers", key: "number"));
+    }
+
+    [Fact]
+    public async Task Attribute_applies_to_a_fallback_route_and_the_commit_follows_Produces()
+    {
+        await StartAsync(app => app.MapFallbackToController("/{*path}", nameof(FallbackController.Draw), "Fallback"));
+
+        var first = await PostAsync("/any");
+
+        Assert.Equal((200, "text/json"), (first.Status, first.Type));
+        Assert.Equal(first, await PostAsync("/any"));
+    }
+
+    [Fact]
+    public void Attribute_of_an_action_throws_without_Redis()
+    {
+        using var services = new ServiceCollection().BuildServiceProvider();
+        var action = new ActionContext(new DefaultHttpContext { RequestServices = services }, new(), new());
+
+        Assert.Throws<InvalidOperationException>(
+            () => ((IAuthorizationFilter)new RequireIdempotencyKeyAttribute()).OnAuthorization(new(action, [])));
+    }
+
+    [Theory]
+    [InlineData("tid sub", 2)]
+    [InlineData("oid", 0)]
+    [InlineData("", 0)]
+    public async Task Signed_in_caller_is_identified_only_by_the_configured_claims(string claims, int runs)
+    {
+        var tenant = "a";
+        await StartAsync(app =>
+        {
+            app.Use((context, next) =>
+            {
+                context.User = new(new ClaimsIdentity([new Claim("sub", "1"), new Claim("tid", tenant)], "test"));
+                return next(context);
+            });
+            app.MapPost("/", () => ++_runs)
+                .RequireIdempotencyKey(key => key.CallerClaims = claims.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+        });
+
+        await PostAsync();
+        tenant = "b";
+
+        Assert.Contains(runs == 0 ? "CallerClaims" : "2", (await PostAsync()).Body, StringComparison.Ordinal);
+        Assert.Equal(runs, _runs);
+    }
+
+    [Theory]
+    [InlineData(false, 422)]
+    [InlineData(true, 200)]
+    public async Task Repetition_with_another_host_name_is_refused_by_default(bool ignoreHost, int status)
+    {
+        await StartAsync(app => app.MapPost("/", () => ++_runs).RequireIdempotencyKey(key => key.IgnoreHost = ignoreHost));
+        await PostAsync();
+
+        _http.DefaultRequestHeaders.Host = "other.example";
+
+        Assert.Equal((status, 1), ((await PostAsync()).Status, _runs));
+    }
+
+    [Theory]
+    [InlineData("header")]
+    [InlineData("length")]
+    [InlineData("abort")]
+    [InlineData("clear")]
+    public async Task Final_commit_is_refused_if_its_response_is_broken(string kind)
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
+        {
+            await tx.CreditAsync("a");
+            return new BrokenResult(kind);
+        })).RequireIdempotencyKey());
+
+        Assert.Equal((500, 0), ((await PostAsync()).Status, await Store.BalanceAsync("a")));
+    }
+
+    [Theory]
+    [InlineData(false, 200)]
+    [InlineData(true, 422)]
+    public async Task Exception_frees_the_key_unless_the_endpoint_has_read_its_id(bool readsId, int status)
+    {
+        await StartAsync(app => app.MapPost("/", (int amount, IIdempotentRequest request) =>
+        {
+            var id = readsId ? request.Id : "";
+            return amount > 0 ? id : throw new FormatException();
+        }).RequireIdempotencyKey());
+
+        Assert.Equal((500, status), ((await PostAsync("/?amount=0")).Status, (await PostAsync("/?amount=1")).Status));
+    }
+
+    [Fact]
+    public async Task Refusal_is_stored_if_the_endpoint_has_read_its_id()
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => Results.BadRequest(request.Id)).RequireIdempotencyKey());
+
+        Assert.Equal(await PostAsync(), await PostAsync());
+    }
+
+    [Fact]
+    public async Task Response_waits_for_a_named_write_and_keeps_the_headers_of_callbacks()
+    {
+        await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
+        {
+            _ = request.OnceAsync("credit", tx => tx.CreditAsync("a"));
+            response.OnStarting(() => Task.FromResult(response.Headers.Location = "/late"));
+        }).RequireIdempotencyKey());
+
+        await PostAsync();
+
+        Assert.Equal((1, "/late"), (await Store.BalanceAsync("a"), (await PostAsync()).Location));
+    }
+
+    [Fact]
+    public async Task Later_attempt_restarts_the_retention_period()
+    {
+        await StartAsync(app => app.MapPost("/", () => Results.StatusCode(++_runs == 1 ? 503 : 200)).RequireIdempotencyKey());
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
+        var before = await KeysAsync();
+        await PostAsync();
+        var claim = (await KeysAsync()).Except(before).Single(key => key.StartsWith("idempotency-claim", StringComparison.Ordinal));
+        await connection.GetDatabase().KeyExpireAsync(claim, TimeSpan.FromHours(1));
+
+        await PostAsync();
+
+        Assert.True(await connection.GetDatabase().KeyTimeToLiveAsync(claim) > TimeSpan.FromHours(23));
+    }
+
+    [Fact]
+    public async Task Full_Redis_still_replays_a_response()
+    {
+        await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        await using var app = await TestApp.StartAsync(
+            own.ConnectionString, _ => { }, app => app.MapPost("/", () => ++_runs).RequireIdempotencyKey());
+        await app.PostAsync("/", "known");
+
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+
+        Assert.Equal(("200 1", "500"), (await app.PostAsync("/", "known"), (await app.PostAsync("/", "new"))[..3]));
     }
 
     [Fact]
@@ -395,6 +539,30 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     private sealed record Reply(int Status, string Body, string? Type, string? Location);
+
+    private sealed class BrokenResult(string kind) : IResult
+    {
+        public async Task ExecuteAsync(HttpContext httpContext)
+        {
+            httpContext.Response.Headers.Location = kind == "header" ? "/Müller" : "/";
+            httpContext.Response.ContentLength = kind == "length" ? 100 : null;
+            await httpContext.Response.WriteAsync("partial");
+            if (kind == "abort")
+            {
+                httpContext.Abort();
+            }
+            if (kind == "clear")
+            {
+                httpContext.Response.Clear();
+            }
+        }
+    }
+}
+
+public sealed class FallbackController(IIdempotentRequest request) : ControllerBase
+{
+    [RequireIdempotencyKey, Produces("text/json")]
+    public async Task<IActionResult> Draw() => await request.CommitAsync(_ => Task.FromResult(Guid.NewGuid()));
 }
 
 [ApiController]

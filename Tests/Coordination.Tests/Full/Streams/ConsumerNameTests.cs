@@ -24,6 +24,8 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
         await other.ReceivedAsync(1);
         gate.SetResult();
 
+        // Nothing is pending between two reads either, so that alone does not show that all events were delivered.
+        await Eventually.TrueAsync(() => one.Received.Concat(other.Received).Count() >= 40, "all events have arrived");
         await Eventually.TrueAsync(async () => await client.Database.PendingAsync("{own-names}", "g") == 0, "no event is pending");
         Assert.Equal(Enumerable.Range(0, 40), one.Received.Concat(other.Received).Numbers());
         Assert.Equal(2, (await client.Database.StreamConsumerInfoAsync("{own-names}", "g")).Length);

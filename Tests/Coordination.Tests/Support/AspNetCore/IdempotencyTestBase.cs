@@ -38,7 +38,7 @@ public abstract class IdempotencyTestBase(RedisFixture redis) : IAsyncLifetime
             }
             return next(context);
         });
-        var group = _app.MapGroup("").RequireIdempotencyKey();
+        var group = _app.MapGroup("").RequireIdempotencyKey(o => o.CallerClaims = ["sub"]);
         group.MapPost("/untyped", (Credited credit, IIdempotentRequest request) => RunAsync(
             request, async tx => Results.Created($"/credits/{request.Id}", await tx.CreditAsync("a", credit.Amount))));
         group.MapPost("/typed", (Credited credit, IIdempotentRequest request) => RunAsync(

@@ -75,11 +75,16 @@ internal static class Model
         return call.Failure switch
         {
             nameof(CrashException) => true,
-            nameof(PartitionException) => others.Any(other => other.Name == call.Name && other.Partition != call.Partition),
             nameof(InvalidOperationException) => call.Kind != CallKind.Repeatable
-                && others.Any(other => other.Kind == CallKind.Commit && other.Attempt == call.Attempt),
+                && others.Any(other => other.Attempt == call.Attempt && Excludes(other, call)),
             _ => false,
         };
+    }
+
+    private static bool Excludes(Call other, Call call)
+    {
+        var failsCommit = call.Kind == CallKind.Commit && other is { Kind: CallKind.Named, Failure: not null };
+        return failsCommit || other.Kind == CallKind.Commit || other.Name == call.Name;
     }
 
     /// <summary>Returns true if the same write, or the end of the event or request, can have come before the call.</summary>

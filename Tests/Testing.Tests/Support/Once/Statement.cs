@@ -35,7 +35,7 @@ internal abstract record Statement
             9 => new Stall(),
             10 => FailThenRetry(s_names[random.Next(s_names.Length)]),
             11 => new Crash(),
-            < 14 => new Loop(random.GetItems(s_names, 3), Partition()),
+            < 14 => new Loop([.. random.GetItems(s_names, 3).Distinct()], Partition()),
             < 16 => new Branch(partition, Next(depth - 1), Next(depth - 1)),
             < 19 => new Concurrent(Several(depth - 1)),
             _ => new Catch(new Sequence(Several(depth - 1))),

@@ -12,8 +12,9 @@ internal sealed class Delivery : UnitOfWork
     private readonly ConsumerGroupOptions _options;
     private readonly ILogger _logger;
 
-    public Delivery(IMarkStore store, string streamName, EventContext context, ConsumerGroupOptions options, ILogger logger)
-        : base(store, StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, context.EventId), lifetime: null)
+    public Delivery(
+        IMarkStore store, string streamName, string? eventName, EventContext context, ConsumerGroupOptions options, ILogger logger)
+        : base(store, StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, eventName, context.EventId), null)
     {
         _options = options;
         _logger = logger;

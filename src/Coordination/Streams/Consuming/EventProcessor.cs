@@ -131,6 +131,8 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     private static bool IsRepeated(InFlightEntry entry)
         => entry.LastOfBatch is null || !StreamFields.Find(entry.Fields, StreamFields.RawOnlyFor).IsNull;
 
+    private static string? TypeOf(InFlightEntry entry) => StreamFields.Find(entry.Fields, StreamFields.RawEventType);
+
     private static ActivityContext ProducerOf(InFlightEntry entry)
         => ActivityContext.TryParse(StreamFields.Find(entry.Fields, StreamFields.RawTraceParent),
             StreamFields.Find(entry.Fields, StreamFields.RawTraceState), isRemote: true, out var producer) ? producer : default;
@@ -370,7 +372,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
             OccurredAt = StreamFields.OccurredAtOf(entry.Id, entry.Fields),
             Headers = StreamFields.HeadersOf(entry.Fields),
         };
-        return new Delivery(group.Marks, group.Part.Stream, context, group.Options, group.Logger)
+        return new Delivery(group.Marks, group.Part.Stream, TypeOf(entry), context, group.Options, group.Logger)
         {
             Event = entry.Value ??= route.Decode(entry.Fields),
             Fence = group.Fence?.Lease,
@@ -385,7 +387,7 @@ internal sealed class EventProcessor(GroupContext group, EventRoute[] routes, Ha
     {
         try
         {
-            using var last = new Delivery(group.Marks, group.Part.Stream, ContextOf(entry), group.Options, group.Logger);
+            using var last = new Delivery(group.Marks, group.Part.Stream, TypeOf(entry), ContextOf(entry), group.Options, group.Logger);
             if (await last.TryResumeAsync(drained).ConfigureAwait(false))
             {
                 return Handled(entry, last);

@@ -63,6 +63,6 @@ internal sealed record EventRoute(
         using var work = delivery.Enter();
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-        await callAsync(scope.ServiceProvider.GetRequiredService<THandler>()).ConfigureAwait(false);
+        await work.Writes.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>())).ConfigureAwait(false);
     }
 }
