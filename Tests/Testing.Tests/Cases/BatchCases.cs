@@ -17,7 +17,6 @@ public abstract class BatchCases : TestHosts
     private readonly ConcurrentQueue<string> _batches = [];
     private readonly ConcurrentQueue<string> _givenUp = [];
     private Func<EventBatch<Credited>, Task> _handle = CommitAsync;
-    private Func<EventContext, Task> _onAudit = _ => Task.CompletedTask;
     private Gate _gate = new();
 
     [Fact]
@@ -278,10 +277,6 @@ public abstract class BatchCases : TestHosts
 
         public Task HandleAsync(Audited message, EventContext context, CancellationToken cancellationToken)
         {
-            if (message.Note != GateId)
-            {
-                return test._onAudit(context);
-            }
             test._gate.Opened.SetResult();
             return Task.CompletedTask;
         }

@@ -43,8 +43,8 @@ public sealed class IdempotencyOptions
     /// its own keys. The default is an empty list.
     /// </summary>
     /// <remarks>
-    /// A request of a signed-in caller throws if the list is empty or a claim is missing, unless you set <see cref="Caller"/>. All anonymous
-    /// callers share their keys, because a client's address can change between two attempts. They must therefore use random keys.
+    /// A request of a signed-in caller throws if the list is empty or a claim is missing, unless you set <see cref="Caller"/>. All
+    /// anonymous callers share their keys, because a client's address can change between two attempts. They need random keys.
     /// </remarks>
     public IReadOnlyList<string> CallerClaims { get; set; } = [];
 

@@ -56,6 +56,7 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
             ? new RouteEndpoint(RunAsync, route.RoutePattern, route.Order, route.Metadata, route.DisplayName)
             : new Endpoint(RunAsync, endpoint.Metadata, endpoint.DisplayName);
 
-        Task RunAsync(HttpContext context) => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options);
+        Task RunAsync(HttpContext context)
+            => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options);
     }
 }

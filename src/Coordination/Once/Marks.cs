@@ -6,8 +6,8 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// A commit cannot span partitions, so each partition that the work writes to has a hash. A write sets its own field there, in the same
 /// commit. The value is the hash tag, followed by a result if there is one. Each write starts in the home hash. To run elsewhere, it sets
-/// its field to the tag of that partition instead, and continues there. A field is set only once, so all attempts follow the same chain, and
-/// only one can commit at its end. The home hash lists all partitions, so that the marks can expire.
+/// its field to the tag of that partition instead, and continues there. A field is set only once, so all attempts follow the same chain.
+/// Only one can commit at its end. The home hash lists all partitions, so that the marks can expire.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="keys">The keys.</param>

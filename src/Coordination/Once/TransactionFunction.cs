@@ -29,7 +29,7 @@ internal static class TransactionFunction
         var isValueTask = type == typeof(ValueTask) || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(ValueTask<>));
         if (isValueTask || type.IsAssignableTo(typeof(Task)))
         {
-            throw new ArgumentException("The function's result is a task that nobody awaits. Await it in the function.", nameof(transaction));
+            throw new ArgumentException("The function's result is a task that nobody awaits. Await it inside.", nameof(transaction));
         }
     }
 }

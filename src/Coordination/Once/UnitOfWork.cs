@@ -65,7 +65,8 @@ internal class UnitOfWork : IDisposable
     public static void Suppress() => s_current.Value = null;
 
     /// <summary>Returns the attempt whose rules apply to a transaction. Repeatable writes are free once the attempt has ended.</summary>
-    public static UnitOfWork? Of(TransactionOptions options) => options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
+    public static UnitOfWork? Of(TransactionOptions options)
+        => options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
     public UnitOfWork Enter() => s_current.Value = this;
