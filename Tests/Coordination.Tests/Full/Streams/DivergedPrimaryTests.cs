@@ -1,4 +1,3 @@
-using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
