@@ -16,6 +16,9 @@ internal sealed class Commit
     /// <remarks>The in-memory storage can reject such a commit, so that a test sees each function run twice.</remarks>
     public bool IsFirstRun { get; init; }
 
+    /// <summary>Gets or sets a value indicating whether a value came from a commit that may yet fail.</summary>
+    public bool MayHaveUncommittedReads { get; set; }
+
     /// <summary>Gets the version that each key must still have.</summary>
     public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
 

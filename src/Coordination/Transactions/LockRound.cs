@@ -19,9 +19,16 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
 
     public List<ILease> Leases { get; } = [];
 
-    public ReadCache Cache { get; } = new(storage);
+    public ReadCache Cache { get; } = new(key => storage.ReadAsync(key, CancellationToken.None));
 
     private bool IsOver => _firstCommitAt is { } start && Stopwatch.GetElapsedTime(start) > s_admissionPeriod;
+
+    /// <summary>Returns the latest value of a key, committed or not; null if it is unknown or the round has ended.</summary>
+    public Task<StoredValue>? Peek(string key)
+    {
+        var isRunning = !_isClosed && Volatile.Read(ref _users) > 0;
+        return isRunning && Cache.Find(key) is { IsCompletedSuccessfully: true } value ? value : null;
+    }
 
     public bool Holds(string name) => Leases.Exists(lease => lease.Resource == name);
 

@@ -83,7 +83,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private async ValueTask<bool> NeedsNoCheckAsync(Commit commit)
     {
-        if (commit.HasChanges || commit.Leases.Count + commit.FreeLocks.Count > 0 || commit.Reads.Count > 1)
+        var hasLocks = commit.Leases.Count + commit.FreeLocks.Count > 0;
+        if (commit.HasChanges || hasLocks || commit.Reads.Count > 1 || commit.MayHaveUncommittedReads)
         {
             return false;
         }

@@ -162,7 +162,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
     {
         Runs++;
         var commit = new Commit { Durability = options.Durability, MayExceedMemory = MayExceedMemory, IsFirstRun = Runs == 1 };
-        var transaction = new Transaction(store, commit, turn?.Round!.Cache ?? new ReadCache(store.Storage));
+        var transaction = new Transaction(store, commit, turn?.Round!.Cache ?? new ReadCache(key => ReadWithoutLocksAsync(key, commit)));
         LastRun = transaction;
         ExceptionDispatchInfo? error;
         try
@@ -197,6 +197,17 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             throw fault;
         }
         return true;
+    }
+
+    private Task<StoredValue> ReadWithoutLocksAsync(string key, Commit commit)
+    {
+        // While this process holds a record's lock, Redis has an outdated value, and a run that writes the record must queue anyway.
+        if (commit.IsFirstRun && store.Queue.Peek(key) is { } value)
+        {
+            commit.MayHaveUncommittedReads = true;
+            return value;
+        }
+        return store.Storage.ReadAsync(key, CancellationToken.None);
     }
 
     private async Task<bool> CommitWithoutLocksAsync(Commit commit)

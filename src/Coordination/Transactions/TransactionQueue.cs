@@ -27,6 +27,17 @@ internal sealed class TransactionQueue(IStorage storage)
         }
     }
 
+    /// <summary>Returns the latest value of a record, committed or not, if this process holds its lock; otherwise, null.</summary>
+    public Task<StoredValue>? Peek(string key)
+    {
+        LockRound? round;
+        lock (_lock)
+        {
+            round = _lines.Count == 0 ? null : _lines.GetValueOrDefault(RecordType.LockOf(key))?.Round;
+        }
+        return round?.Peek(key);
+    }
+
     /// <summary>Joins the line of a lock. The caller must later call <see cref="Turn.LeaveAsync"/>.</summary>
     /// <param name="name">The name of the lock.</param>
     /// <param name="ticket">The result of <see cref="NextTicket"/>.</param>
@@ -90,7 +101,7 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Reads the keys of this run and of the next ones together, unless an earlier run has done so.</summary>
         public void Prefetch()
         {
-            if (keys.All(Round!.Cache.Contains))
+            if (keys.All(key => Round!.Cache.Find(key) is not null))
             {
                 return;
             }
@@ -100,7 +111,7 @@ internal sealed class TransactionQueue(IStorage storage)
                 wanted.AddRange(line.Waiting.Take(MaxPrefetchedCalls).SelectMany(turn => turn.Keys));
             }
             // The spans of these reads do not belong in the trace of this call.
-            _ = Background.Start(() => wanted.ConvertAll(key => Round.Cache.GetAsync(key).Observed()));
+            _ = Background.Start(() => wanted.ConvertAll(key => Round!.Cache.GetAsync(key).Observed()));
         }
 
         /// <summary>Lets the next call run, or stops waiting. Calling this again has no effect.</summary>
@@ -155,7 +166,7 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Gets or sets the number of calls that are waiting, running or committing.</summary>
         public int Calls { get; set; }
 
-        /// <summary>Gets or sets the latest round. Only the call that has the turn may use this property.</summary>
+        /// <summary>Gets or sets the latest round. Only the call that has the turn may set it, or join it.</summary>
         public LockRound? Round { get; set; }
     }
 }

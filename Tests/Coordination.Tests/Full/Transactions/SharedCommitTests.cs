@@ -100,6 +100,40 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
+    public async Task First_run_never_returns_a_value_from_a_commit_that_fails()
+    {
+        using var proxy = new FaultyProxy(redis.ConnectionString);
+        await using var host = await StartAsync(proxy.ConnectionString);
+        await using var other = await StartAsync(redis.ConnectionString);
+        await host.Store.TransactAsync(tx => tx.CreditAsync("a"));
+        await host.Events.PublishAsync(new Credited("loaded"));
+        await other.Database.StringSetAsync($"events:{_name}:{{default}}", "not a stream");
+        var held = await other.Leases.AcquireAsync(RecordType.LockOf($"{_name}:{{default}}:a"), new LeaseOptions { Ttl = s_patience });
+        var network = new TaskCompletionSource();
+        var sent = proxy.Delay("\r\nholds\r\n", network.Task);
+        var failing = host.Store.TransactAsync(async tx =>
+        {
+            await tx.CreditAsync("a", 100);
+            tx.Publish(new Credited("a"));
+        }, new() { Timeout = s_patience });
+        await Eventually.TrueAsync(() => other.Database.KeyExistsAsync(LeaseKeys.Of(held.Resource).Queue), "the transaction waits");
+        await held.DisposeAsync();
+        await sent;
+        var queue = ((RedisStore)host.Store).Queue;
+        await Eventually.TrueAsync(
+            async () => await queue.Peek($"{_name}:{{default}}:a")! is { Value: { } json } && json.Span.IndexOf("101"u8) >= 0,
+            "the write is visible in this process");
+        List<long> seen = [];
+
+        var reading = host.Store.TransactAsync(async tx => seen.Add(await tx.BalanceAsync("a")), new() { Timeout = s_patience });
+        network.SetResult();
+
+        await reading;
+        Assert.Equal([101, 1], seen);
+        await Assert.ThrowsAsync<TransactionRejectedException>(() => failing);
+    }
+
+    [Fact]
     public async Task Commit_that_may_exceed_memory_carries_no_other_past_the_limit()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
