@@ -248,7 +248,7 @@ internal sealed class MemoryConsumer(
         EntryId = open.Entry.Id,
     };
 
-    /// <summary>Returns a function that loses the reply to one write. Each attempt completes one more write than the previous one.</summary>
+    /// <summary>Returns a function that loses one reply. Each attempt completes one more write than the one before.</summary>
     private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)
     {
         var writesLeft = open.ProvokedFaults + 1;

@@ -5,7 +5,7 @@ using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
-/// <summary>The limits of Redis that the in-memory Redis must also enforce. Otherwise, a wrong program would pass its tests and fail in production.</summary>
+/// <summary>The limits of Redis that the in-memory Redis also enforces, so that a wrong program fails its tests.</summary>
 public abstract class ProductionLimitCases : TestHosts
 {
     private static readonly TimeSpan s_brief = TimeSpan.FromMilliseconds(200);

@@ -67,7 +67,7 @@ internal sealed class AttemptWrites
             named = [.. _writes.Where(write => write.Key != Final).Select(write => write.Value)];
         }
         // Inside the function of a named write, the commit would wait for itself. The store refuses it instead.
-        if (!Transaction.IsInsideFunction && await FindFailureAsync(named).ConfigureAwait(false) is { } failure)
+        if (!FunctionScope.IsInside && await FindFailureAsync(named).ConfigureAwait(false) is { } failure)
         {
             throw new InvalidOperationException("Nothing was committed, because a concurrent named write has failed.", failure);
         }

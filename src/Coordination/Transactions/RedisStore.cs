@@ -72,7 +72,7 @@ internal sealed class RedisStore(
 
     public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
-        => !Transaction.IsInsideFunction ? ReadAsync<T>(id, cancellationToken)
+        => !FunctionScope.IsInside ? ReadAsync<T>(id, cancellationToken)
             : throw new InvalidOperationException("A transaction would not notice a change of this record. Read it with the transaction's "
                 + "own GetAsync, or before the transaction.");
 
@@ -108,7 +108,7 @@ internal sealed class RedisStore(
     private static Task<T> Start<T>(TransactionCall<T> call, TransactionOptions? options, CancellationToken cancellationToken)
     {
         options?.Validate();
-        if (Transaction.IsInsideFunction)
+        if (FunctionScope.IsInside)
         {
             throw new InvalidOperationException("A transaction's function may run again, so it cannot start another transaction or use "
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
@@ -167,7 +167,7 @@ internal sealed class RedisStore(
         where T : class
     {
         var value = await ReadAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        if (value is not null || Transaction.IsInsideFunction)
+        if (value is not null || FunctionScope.IsInside)
         {
             return value;
         }

@@ -12,15 +12,10 @@ namespace AspireRedis.Coordination;
 /// <param name="cache">The source of the values.</param>
 internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
 {
-    private static readonly AsyncLocal<Transaction?> s_running = new();
-
     private readonly Lock _lock = new();
+    private readonly FunctionScope _scope = new();
     private List<Activity>? _spans;
     private string? _firstKey;
-    private volatile bool _isClosed;
-
-    /// <summary>Gets a value indicating whether the calling code is inside a transaction's function.</summary>
-    public static bool IsInsideFunction => s_running.Value is { _isClosed: false };
 
     public Commit Commit => commit;
 
@@ -34,7 +29,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     public bool HasChanges => commit.HasChanges;
 
     /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
-    public void Begin() => s_running.Value = this;
+    public void Begin() => _scope.Enter();
 
     public async Task<T?> GetAsync<T>(string id)
         where T : class
@@ -206,7 +201,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     {
         lock (_lock)
         {
-            _isClosed = true;
+            _scope.Close();
         }
     }
 
@@ -322,7 +317,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
 
     private void ThrowIfClosed()
     {
-        if (_isClosed)
+        if (_scope.IsClosed)
         {
             throw new InvalidOperationException("The transaction has ended. Use it only inside its function, and await every read there.");
         }
