@@ -28,34 +28,38 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
     }
 
     [Fact]
-    public async Task Slow_functions_of_one_process_do_not_keep_a_lock_from_another()
+    public async Task Slow_transactions_and_other_waiters_get_a_lock_in_order_of_arrival()
     {
         await using var host = await StartAsync();
         await using var other = await StartAsync();
         var held = await other.Leases.AcquireAsync(_name, s_long);
         var options = new TransactionOptions { Locks = [_name], Timeout = s_patient.Timeout };
-        var gate = new TaskCompletionSource();
+        var allHaveBegun = new TaskCompletionSource();
         var runs = 0;
-        var calls = Enumerable.Range(0, 10).Select(_ => host.Store.TransactAsync(async tx =>
-        {
-            tx.Set("a", new Account(await tx.BalanceAsync("a") + 1));
-            await (Interlocked.Increment(ref runs) > 10 ? gate.Task : Task.CompletedTask);
-            await Task.Delay(50);
-        }, options)).ToList();
-        await Eventually.TrueAsync(() => Volatile.Read(ref runs) == 10, "all functions have run once");
+        var early = Enumerable.Range(0, 10).Select(_ => CreditSlowlyAsync()).ToList();
+        allHaveBegun.SetResult();
         await UntilQueuedAsync(host, _name);
-        await held.DisposeAsync();
-        await Eventually.TrueAsync(() => Volatile.Read(ref runs) > 10, "a function runs under the lock");
         var waiter = other.Leases.AcquireAsync(_name, s_long with { WaitTimeout = s_patient.Timeout });
-        await UntilQueuedAsync(host, _name);
+        var queue = LeaseKeys.Of(_name).Queue;
+        await Eventually.TrueAsync(async () => await host.Database.SortedSetLengthAsync(queue) == 2, "the other process waits");
+        var late = Enumerable.Range(0, 10).Select(_ => CreditSlowlyAsync()).ToList();
+        await Eventually.TrueAsync(() => Volatile.Read(ref runs) == 20, "all functions have run once");
 
-        gate.SetResult();
+        await held.DisposeAsync();
 
         await using (await waiter)
         {
-            Assert.InRange(await other.Store.BalanceAsync("a"), 1, 2);
+            Assert.Equal(10, await other.Store.BalanceAsync("a"));
         }
-        await Task.WhenAll(calls);
+        await Task.WhenAll([.. early, .. late]);
+
+        Task CreditSlowlyAsync() => host.Store.TransactAsync(async tx =>
+        {
+            await allHaveBegun.Task;
+            tx.Set("a", new Account(await tx.BalanceAsync("a") + 1));
+            await Task.Delay(50);
+            Interlocked.Increment(ref runs);
+        }, options);
     }
 
     [Theory]

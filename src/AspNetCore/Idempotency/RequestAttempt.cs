@@ -68,8 +68,10 @@ internal sealed class RequestAttempt(
         }
         catch (Exception e) when (!_isPassingThrough && !_mustKeepId && !e.IsRedisError())
         {
-            // Middleware may turn the exception into a validation error, which the client then corrects.
-            await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
+            if (await EndAfterExceptionAsync().ConfigureAwait(false) is { } earlier)
+            {
+                return earlier;
+            }
             throw;
         }
         if (_isPassingThrough)
@@ -215,6 +217,26 @@ internal sealed class RequestAttempt(
         }
         var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes()), null, default).ConfigureAwait(false);
         return earlier ?? response;
+    }
+
+    /// <summary>Frees the key if nothing has changed. Returns the response of a duplicate that has committed first, or null.</summary>
+    private async Task<StoredResponse?> EndAfterExceptionAsync()
+    {
+        // Middleware may turn the exception into a validation error, which the client then corrects.
+        var hasEnded = await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
+        if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
+        {
+            return null;
+        }
+        try
+        {
+            // Without a lock, the endpoint may have failed only because it saw the changes of a duplicate.
+            return await StoreAsync(_ => throw new NoChangesException(), null, default).ConfigureAwait(false);
+        }
+        catch (NoChangesException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Makes the final commit. Returns null after success, or the response to send if another request was first.</summary>

@@ -5,11 +5,17 @@ namespace AspireRedis.Coordination;
 /// <summary>Locks that several calls of one process use in turn. The last call to leave releases them.</summary>
 /// <remarks>
 /// Each call sees the writes of the earlier ones without waiting for their commits. A hot record thus needs no round trip for each call.
-/// Only the call whose turn it is may call <see cref="TryAdmit"/> and <see cref="CommitAsync"/>.
+/// Only the call whose turn it is may commit, and admit the next call.
 /// </remarks>
-internal sealed class LockRound(IStorage storage, Durability? durability)
+/// <param name="storage">The storage.</param>
+/// <param name="durability">The durability of all commits of the round.</param>
+/// <param name="lastTicket">
+/// The ticket of the last call that began before the round queued in Redis. The round admits all these calls, because they arrived before
+/// the waiters behind it.
+/// </param>
+internal sealed class LockRound(IStorage storage, Durability? durability, long lastTicket)
 {
-    // This long after the first commit, other processes get the locks. If calls were counted instead, slow ones could starve them.
+    // Later calls may join for this long after the first commit. Then other processes get the locks.
     private static readonly TimeSpan s_admissionPeriod = TimeSpan.FromMilliseconds(25);
 
     private readonly HashSet<string> _writtenKeys = new(StringComparer.Ordinal);
@@ -39,10 +45,14 @@ internal sealed class LockRound(IStorage storage, Durability? durability)
     public void Close() => _isClosed = true;
 
     /// <summary>Adds a call, if the round is open and has all its locks. The call must later call <see cref="LeaveAsync"/>.</summary>
-    public bool TryAdmit(IReadOnlyList<string> locks, Durability? callDurability)
+    public bool TryAdmit(long ticket, IReadOnlyList<string> locks, Durability? callDurability)
     {
+        if (ticket > lastTicket && IsOver)
+        {
+            return false;
+        }
         // Commits with another durability travel separately, so they could overtake those whose writes they have read.
-        if (_isClosed || IsOver || callDurability != durability || !locks.All(Holds))
+        if (_isClosed || callDurability != durability || !locks.All(Holds))
         {
             return false;
         }

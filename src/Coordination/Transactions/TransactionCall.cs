@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// The first run takes no locks (Kung and Robinson, "On optimistic methods for concurrency control"). After a conflict, the call acquires
 /// its named locks, or else the fair locks of the records that conflicted. After another, it also acquires those of all its records. No
-/// other caller can then overtake it.
+/// other caller can then overtake it. A record that was only read is not locked after the first conflict, which can cost one more run.
 /// </remarks>
 internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
 {
@@ -75,23 +75,23 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
 
     private CoordinationException TimedOut()
     {
-        if (_awaitedLock is null)
+        if (_awaitedLock is null || !NamedLocks.Contains(_awaitedLock))
         {
             return new TransactionTimeoutException(options.Timeout);
         }
-        var advice = NamedLocks.Length > 0 ? "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead." : null;
-        return new LeaseNotAcquiredException(_awaitedLock, options.Timeout, advice);
+        return new LeaseNotAcquiredException(
+            _awaitedLock, options.Timeout, "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead.");
     }
 
     private async Task<bool> TryCommitUnderLocksAsync(CancellationToken deadline, CancellationToken cancellationToken)
     {
         var name = Array.Find(NamedLocks.Length > 0 ? NamedLocks : _locks, store.Queue.HasLine) ?? _locks[0];
-        var turn = store.Queue.Join(name, _ticket, LastRun!.Commit.Reads.Keys);
+        var turn = store.Queue.Join(name, _ticket, LastRun!.Commit.Reads.Keys, _locks, options.Durability);
         var hasCommitted = false;
         try
         {
             await WaitForTurnAsync(turn, name, deadline, cancellationToken).ConfigureAwait(false);
-            if (!turn.TryJoinRound(_locks, options.Durability))
+            if (turn.MustAcquire)
             {
                 await AcquireAsync(turn.Round!, cancellationToken).ConfigureAwait(false);
             }

@@ -42,7 +42,9 @@ internal sealed class TransactionQueue(IStorage storage)
     /// <param name="name">The name of the lock.</param>
     /// <param name="ticket">The result of <see cref="NextTicket"/>.</param>
     /// <param name="keys">The keys that the call's last run has read.</param>
-    public Turn Join(string name, long ticket, IEnumerable<string> keys)
+    /// <param name="locks">All locks that the next run needs.</param>
+    /// <param name="durability">The durability of the call.</param>
+    public Turn Join(string name, long ticket, IEnumerable<string> keys, IReadOnlyList<string> locks, Durability? durability)
     {
         lock (_lock)
         {
@@ -51,7 +53,7 @@ internal sealed class TransactionQueue(IStorage storage)
                 line = new Line(name);
                 _lines[name] = line;
             }
-            var turn = new Turn(this, line, ticket, keys);
+            var turn = new Turn(this, line, ticket, keys, locks, durability);
             line.Calls++;
             line.Waiting.Add(turn);
             Advance(line);
@@ -65,12 +67,13 @@ internal sealed class TransactionQueue(IStorage storage)
         {
             line.Waiting.Remove(next);
             line.Current = next;
-            next.Started.SetResult();
+            next.Start();
         }
     }
 
     /// <summary>The place of one run in a line, from its wait until its commit has ended.</summary>
-    internal sealed class Turn(TransactionQueue queue, Line line, long ticket, IEnumerable<string> keys)
+    internal sealed class Turn(
+        TransactionQueue queue, Line line, long ticket, IEnumerable<string> keys, IReadOnlyList<string> locks, Durability? durability)
     {
         private bool _hasLeft;
 
@@ -85,17 +88,20 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Gets the round that this run has joined or begun; null before that.</summary>
         public LockRound? Round { get; private set; }
 
-        /// <summary>Joins the current round if it has these locks. Otherwise, begins a round, which must still acquire them.</summary>
-        /// <returns>true if the run has joined the current round.</returns>
-        public bool TryJoinRound(IReadOnlyList<string> locks, Durability? durability)
+        /// <summary>Gets a value indicating whether the run has begun its round, and so must still acquire the locks.</summary>
+        public bool MustAcquire { get; private set; }
+
+        /// <summary>Gives this run the turn. It joins the current round if it can. Otherwise, it begins a round.</summary>
+        /// <remarks>This happens before the previous call leaves. Otherwise, that call could release the locks first.</remarks>
+        public void Start()
         {
-            var hasJoined = line.Round?.TryAdmit(locks, durability) == true;
-            if (!hasJoined)
+            MustAcquire = line.Round?.TryAdmit(ticket, locks, durability) != true;
+            if (MustAcquire)
             {
-                line.Round = new LockRound(queue._storage, durability);
+                line.Round = new LockRound(queue._storage, durability, Interlocked.Read(ref queue._lastTicket));
             }
             Round = line.Round;
-            return hasJoined;
+            Started.SetResult();
         }
 
         /// <summary>Reads the keys of this run and of the next ones together, unless an earlier run has done so.</summary>
@@ -166,7 +172,7 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Gets or sets the number of calls that are waiting, running or committing.</summary>
         public int Calls { get; set; }
 
-        /// <summary>Gets or sets the latest round. Only the call that has the turn may set it, or join it.</summary>
+        /// <summary>Gets or sets the latest round. It changes only when a call gets the turn.</summary>
         public LockRound? Round { get; set; }
     }
 }

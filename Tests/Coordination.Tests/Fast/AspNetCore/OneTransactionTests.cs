@@ -42,6 +42,29 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
+    public async Task Duplicate_that_throws_before_its_commit_gets_the_response_of_the_other()
+    {
+        var otherHasCommitted = new TaskCompletionSource();
+        await using var app = await StartAsync(async (IIdempotentRequest request) =>
+        {
+            if (Interlocked.Increment(ref _runs) == 1)
+            {
+                _started.Raise();
+                await otherHasCommitted.Task;
+                throw new InvalidOperationException("The account already exists.");
+            }
+            return await request.CommitAsync(tx => tx.CreditAsync("a"));
+        });
+        var slow = app.PostAsync("/", _key);
+        await _started.WaitAsync(1);
+
+        Assert.Equal("200 1", await app.PostAsync("/", _key));
+        otherHasCommitted.SetResult();
+
+        Assert.Equal("200 1", await slow);
+    }
+
+    [Fact]
     public async Task Simultaneous_request_with_the_same_key_and_other_content_gets_422()
     {
         await using var app = await StartAsync(async (string id, IIdempotentRequest request) =>
