@@ -10,8 +10,8 @@ public abstract class TransactionTestBase(IRedisFixture redis)
 
     private protected readonly string _name = $"t{Guid.NewGuid():N}";
 
-    private protected static Task UntilQueuedAsync(TestHost host, string name)
-        => Eventually.TrueAsync(() => host.Database.KeyExistsAsync(LeaseKeys.Of(name).Queue), "the transaction waits for the lock");
+    private protected static Task UntilQueuedAsync(TestHost host, string name, int count = 1) => Eventually.TrueAsync(
+        async () => await host.Database.SortedSetLengthAsync(LeaseKeys.Of(name).Queue) == count, $"{count} waiters are in the queue");
 
     private protected Task<TestHost> StartAsync(Partitions? partitions = null)
         => TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name, partitions));

@@ -40,8 +40,7 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
         allHaveBegun.SetResult();
         await UntilQueuedAsync(host, _name);
         var waiter = other.Leases.AcquireAsync(_name, s_long with { WaitTimeout = s_patient.Timeout });
-        var queue = LeaseKeys.Of(_name).Queue;
-        await Eventually.TrueAsync(async () => await host.Database.SortedSetLengthAsync(queue) == 2, "the other process waits");
+        await UntilQueuedAsync(host, _name, count: 2);
         var late = Enumerable.Range(0, 10).Select(_ => CreditSlowlyAsync()).ToList();
         await Eventually.TrueAsync(() => Volatile.Read(ref runs) == 20, "all functions have run once");
 

@@ -219,10 +219,11 @@ internal sealed class RequestAttempt(
         return earlier ?? response;
     }
 
-    /// <summary>Frees the key if nothing has changed. Returns the response of a duplicate that has committed first, or null.</summary>
+    /// <summary>Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.</summary>
+    /// <returns>The response to send if another request with this key was first; otherwise, null.</returns>
     private async Task<StoredResponse?> EndAfterExceptionAsync()
     {
-        // Middleware may turn the exception into a validation error, which the client then corrects.
+        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with the same key.
         var hasEnded = await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
         if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
         {

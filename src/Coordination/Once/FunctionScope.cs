@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Marks the code that runs inside one run of a transaction's function. Safe for concurrent use.</summary>
+/// <summary>Tracks whether code was called from a transaction's function. Safe for concurrent use.</summary>
 internal sealed class FunctionScope
 {
     private static readonly AsyncLocal<FunctionScope?> s_current = new();
@@ -15,6 +15,6 @@ internal sealed class FunctionScope
     /// <summary>Puts the calling code, and the tasks that it starts, into this scope.</summary>
     public void Enter() => s_current.Value = this;
 
-    /// <summary>Ends the scope, also for tasks that are still running.</summary>
+    /// <summary>Ends the scope. Tasks that are still running then count as outside the function.</summary>
     public void Close() => _isClosed = true;
 }

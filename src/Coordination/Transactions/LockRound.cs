@@ -5,17 +5,17 @@ namespace AspireRedis.Coordination;
 /// <summary>Locks that several calls of one process use in turn. The last call to leave releases them.</summary>
 /// <remarks>
 /// Each call sees the writes of the earlier ones without waiting for their commits. A hot record thus needs no round trip for each call.
-/// Only the call whose turn it is may commit, and admit the next call.
+/// The calls run one at a time. Only the running call may commit, or let the next call join.
 /// </remarks>
 /// <param name="storage">The storage.</param>
 /// <param name="durability">The durability of all commits of the round.</param>
 /// <param name="lastTicket">
-/// The ticket of the last call that began before the round queued in Redis. The round admits all these calls, because they arrived before
-/// the waiters behind it.
+/// The highest ticket (a call's number in order of arrival) when the round was created. Calls up to this ticket may join without a time
+/// limit, because they arrived before anyone who waits behind this round in Redis.
 /// </param>
 internal sealed class LockRound(IStorage storage, Durability? durability, long lastTicket)
 {
-    // Later calls may join for this long after the first commit. Then other processes get the locks.
+    // Newer calls may join only for this long after the first commit, so that they cannot starve other processes.
     private static readonly TimeSpan s_admissionPeriod = TimeSpan.FromMilliseconds(25);
 
     private readonly HashSet<string> _writtenKeys = new(StringComparer.Ordinal);

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// The first run takes no locks (Kung and Robinson, "On optimistic methods for concurrency control"). After a conflict, the call acquires
 /// its named locks, or else the fair locks of the records that conflicted. After another, it also acquires those of all its records. No
-/// other caller can then overtake it. A record that was only read is not locked after the first conflict, which can cost one more run.
+/// other caller can then overtake it. If the first conflict was on a record that the call only reads, the second run takes no locks either.
 /// </remarks>
 internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
 {

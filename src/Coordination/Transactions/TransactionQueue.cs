@@ -43,7 +43,7 @@ internal sealed class TransactionQueue(IStorage storage)
     /// <param name="ticket">The result of <see cref="NextTicket"/>.</param>
     /// <param name="keys">The keys that the call's last run has read.</param>
     /// <param name="locks">All locks that the next run needs.</param>
-    /// <param name="durability">The durability of the call.</param>
+    /// <param name="durability">The durability that the call requires for its commit.</param>
     public Turn Join(string name, long ticket, IEnumerable<string> keys, IReadOnlyList<string> locks, Durability? durability)
     {
         lock (_lock)
@@ -88,11 +88,11 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Gets the round that this run has joined or begun; null before that.</summary>
         public LockRound? Round { get; private set; }
 
-        /// <summary>Gets a value indicating whether the run has begun its round, and so must still acquire the locks.</summary>
+        /// <summary>Gets a value indicating whether this run is the first of its round, and so must acquire the locks in Redis.</summary>
         public bool MustAcquire { get; private set; }
 
-        /// <summary>Gives this run the turn. It joins the current round if it can. Otherwise, it begins a round.</summary>
-        /// <remarks>This happens before the previous call leaves. Otherwise, that call could release the locks first.</remarks>
+        /// <summary>Ends the wait. The run shares the locks of the current round if it can, or else creates a new round.</summary>
+        /// <remarks>The run must join before the previous call leaves, because the last call to leave releases the locks.</remarks>
         public void Start()
         {
             MustAcquire = line.Round?.TryAdmit(ticket, locks, durability) != true;
@@ -172,7 +172,7 @@ internal sealed class TransactionQueue(IStorage storage)
         /// <summary>Gets or sets the number of calls that are waiting, running or committing.</summary>
         public int Calls { get; set; }
 
-        /// <summary>Gets or sets the latest round. It changes only when a call gets the turn.</summary>
+        /// <summary>Gets or sets the latest round. Only <see cref="Turn.Start"/> sets it.</summary>
         public LockRound? Round { get; set; }
     }
 }
