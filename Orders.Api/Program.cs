@@ -12,6 +12,7 @@ builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddHttpForwa
 builder.Services.AddOptions<OrderOptions>().BindConfiguration("Orders").ValidateDataAnnotations().ValidateOnStart();
 builder.Services.AddServiceClient(InventoryClient.Service);
 builder.Services.AddSingleton<InventoryClient>().AddSingleton<OrderStore>().AddSingleton<OrderFeed>().AddSingleton<SystemView>();
+builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
@@ -41,13 +42,16 @@ app.UseShopPage();
 app.MapApiReference();
 app.MapOrderPlacement();
 app.MapOrders();
-// This service publishes or handles the events of all streams, so one page covers the whole shop.
+// This service's Redis user may use all streams, so one page covers the whole shop.
 app.MapOperatorPage("/operations", page =>
 {
     var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
-    (page.ViewPolicy, page.ActionPolicy) = isOpen ? (null, null) : (Policies.Viewers, Policies.Operators);
-    (page.AsksForToken, page.TraceUrl) = (true, app.Configuration.GetValue<Uri>("Operations:TraceUrl"));
-    page.HiddenFields.Add("userId");
+    page.ViewPolicy = isOpen ? null : Policies.Viewers;
+    page.ActionPolicy = isOpen ? null : Policies.Operators;
+    page.AsksForToken = true;
+    page.TraceUrl = app.Configuration.GetValue<Uri>("Operations:TraceUrl");
+    page.Records.UnionWith(["order", "recipient"]);
+    page.HiddenFields.UnionWith(["userId", "email"]);
 });
 SystemView.Map(app);
 app.RunService();

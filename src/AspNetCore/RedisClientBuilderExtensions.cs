@@ -72,6 +72,7 @@ public static class RedisClientBuilderExtensions
         if (names.Count == 0)
         {
             IdempotentRequest.AddTo(redis);
+            builder.Services.AddSingleton<HealthProbe>(provider => ActivatorUtilities.CreateInstance<HealthCheckRunner>(provider).RunAsync);
         }
         builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
         builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");

@@ -2,9 +2,9 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Builds the ACL rules for a Redis user. A service names only its own records, streams, locks and channels.</summary>
 /// <remarks>
-/// The rules always allow connecting, following a failover and waiting for replicas. They need Redis 7.0 or newer. Each feature gets a
-/// selector, so its commands apply only to its own keys. Immutable: each method returns a new instance, and throws an
-/// <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
+/// The rules always allow connecting, following a failover, waiting for replicas, and reporting to the page for operators. They need
+/// Redis 7.0 or newer. Each feature gets a selector, so its commands apply only to its own keys. Immutable: each method returns a new
+/// instance, and throws an <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
 /// </remarks>
 public sealed class RedisAccessRules
 {
@@ -20,7 +20,7 @@ public sealed class RedisAccessRules
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
-        + "(~commit:* ~fence:* +get +getrange +set +del)";
+        + "(~commit:* ~fence:* +get +getrange +set +del) (~redis:instances +hset +hdel +hgetall +hvals)";
 
     // The keys and channels that each list of commands applies to.
     private readonly (string Commands, string Pattern)[] _grants = [];

@@ -98,6 +98,8 @@ public static class RedisCoordinationServiceCollectionExtensions
         Host(services => services.GetRequiredService<JobService>());
         Host(services => services.GetRequiredService<ConsumerGroupService>());
         Watch(Create<StreamMaintenance>);
+        Add(Create<InstanceReporter>);
+        Watch(services => services.GetRequiredService<InstanceReporter>());
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
         return builder;
 

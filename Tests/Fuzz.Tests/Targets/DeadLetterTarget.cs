@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using StackExchange.Redis;
 
 namespace AspireRedis.Fuzzing.Targets;
 
@@ -10,5 +9,5 @@ internal sealed class DeadLetterTarget : IFuzzTarget
 
     // Entries that are not dead letters must be skipped without an exception.
     public void Read(byte[] input)
-        => RedisDeadLetters.Read(new("orders", "orders", null), new StreamEntry("1764406800000-0", Fields.Of(input)));
+        => RedisDeadLetters.Read(new("orders", "orders", null), new("1764406800000-0", Fields.Of(input), 1));
 }

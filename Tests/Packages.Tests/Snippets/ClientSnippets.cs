@@ -31,6 +31,7 @@ internal static class ClientSnippets
         {
             page.ViewPolicy = "support";       // Who may look. Include the operators.
             page.ActionPolicy = "operators";   // Who may also act.
+            page.Records.Add("order");         // The record types that it may show.
             page.HiddenFields.Add("email");
         });
         #endregion

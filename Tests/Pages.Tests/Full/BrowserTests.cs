@@ -1,6 +1,7 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using Microsoft.Playwright;
+using StackExchange.Redis;
 using Xunit;
 using static AspireRedis.Pages.Tests.Support.PageHost;
 using static Microsoft.Playwright.Assertions;
@@ -58,6 +59,72 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
 
         await tab.ShowsAsync("Deleted 2 dead letters.");
         Assert.Equal("Keep", Assert.Single(await host.EventsAsync("dead")).Field("subject"));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Deleting_spares_dead_letters_that_arrive_during_the_confirmation()
+    {
+        await using var host = await StartAsync();
+        await host.KillAsync([.. Enumerable.Range(0, 5).Select(n => new MailRequested($"{n}", "Old"))]);
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await tab.Link("has 5 dead letters").ClickAsync();
+        await tab.Button("Delete all dead").ClickAsync();
+        await tab.ShowsAsync("Delete 5 dead letters?");
+
+        await host.KillAsync([.. Enumerable.Range(0, 40).Select(n => new MailRequested($"{n}", "New"))]);
+        await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
+
+        await tab.ShowsAsync("Deleted 5 dead letters.");
+        Assert.Equal(Enumerable.Repeat("New", 40), (await host.EventsAsync("dead")).Select(letter => letter.Field("subject")));
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Story_shows_the_record_and_events_of_an_id_and_runs_its_timer()
+    {
+        await using var host = await StartAsync();
+        await host.Get<IRedisStore>().WriteAsync(tx => tx.Set("order-7", new Purchase("confirmed", new("Ada", "4111-1111"))));
+        await host.Publisher.PublishAsync(new OrderPlaced("order-7", 10));
+        await host.Publisher.PublishAsync(new OrderPlaced("order-77", 10));
+        await Eventually.TrueAsync(
+            async () => (await host.Get<IConsumerGroups>().ListAsync()).All(group => group is { Lag: 0, Pending: 0 }), "all is handled");
+        await host.KillAsync(new MailRequested("order-7", "Receipt", new string('s', 40_000)));
+        await host.Publisher.ScheduleAsync(new MailRequested("order-7", "Survey"), TimeSpan.FromDays(7));
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.ShowStoryAsync("order-7");
+
+        await tab.ShowsAsync("The search is complete.");
+        Assert.EndsWith("#story?id=order-7", tab.Page.Url, StringComparison.Ordinal);
+        await Expect(tab.Page.Locator(".record dd")).ToContainTextAsync(["confirmed", """{"holder":"Ada","number":"[hidden]"}"""]);
+        await Expect(tab.Page.Locator(".outcome")).ToContainTextAsync(
+            ["payments Done", "sales Done", "mailers Given up", "mailers Dead after 1 attempt", "Timer Scheduled"]);
+        await Expect(tab.Page.Locator(".outcome")).ToHaveCountAsync(5);
+        await tab.AssertAccessibleAsync();
+        // The dead letter is large, so the page loads its error only now.
+        await tab.Button("mailers").Last.ClickAsync();
+        await Expect(tab.Page.GetByRole(AriaRole.Dialog)).ToContainTextAsync("The mail server has rejected 'Receipt'");
+        await tab.Button("Close").ClickAsync();
+        await tab.Button("Timer").ClickAsync();
+        await tab.Button("Run timer now").ClickAsync();
+        await tab.ShowsAsync("Run timer now?");
+        await tab.Button("Run timer now").Last.ClickAsync();
+        await Eventually.TrueAsync(() => host.Mailer.Sent.Any(sent => sent.Mail.Subject == "Survey"), "the timer fires");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Headline_counts_a_group_without_instance_and_a_full_memory()
+    {
+        await using var host = await StartAsync();
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+        await Expect(tab.Page.Locator("h1")).ToHaveTextAsync("No problem found");
+
+        await host.Get<IConsumerGroups>().CreateAsync(Orders, "archive", StartPosition.Beginning);
+        await using var admin = await ConnectionMultiplexer.ConnectAsync($"{host.ConnectionString},allowAdmin=true");
+        await admin.GetServers()[0].ConfigSetAsync("maxmemory", "1mb");
+
+        await tab.ShowsAsync($"The group archive of {Orders} has no running instance");
+        await tab.Link("of 1.0 MB of memory").ClickAsync();
+        await Expect(tab.Page.Locator("table").First).ToContainTextAsync("% used");
     }
 
     [ProgramFact(RequiredProgram.Chromium)]

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
+using AspireRedis.Harness;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
 using Xunit;
@@ -16,6 +17,14 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
     public static async Task<OpenPage> SignInAsync(
         Chromium chromium, PageHost host, string user = "ann", ColorScheme colours = ColorScheme.Light, int width = 1280)
     {
+        var opened = await SignInAsync(chromium, host.Url, user, colours, width);
+        await Assertions.Expect(opened.Page.Locator("#user")).ToContainTextAsync(user);
+        return opened;
+    }
+
+    public static async Task<OpenPage> SignInAsync(
+        Chromium chromium, Uri service, string token, ColorScheme colours = ColorScheme.Light, int width = 1280)
+    {
         var context = await chromium.NewContextAsync(colours, width, 760);
         var page = await context.NewPageAsync();
         var opened = new OpenPage(context, page);
@@ -29,10 +38,10 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
                 opened._errors.Enqueue(message.Text);
             }
         };
-        await page.GotoAsync($"{host.Url}operations");
+        await page.GotoAsync($"{service}operations");
         await Assertions.Expect(page.GetByLabel("Key or token")).ToBeFocusedAsync();
-        await page.Keyboard.TypeAsync($"{user}\n");
-        await Assertions.Expect(page.Locator("#user")).ToContainTextAsync(user);
+        await page.Keyboard.TypeAsync($"{token}\n");
+        await Assertions.Expect(page.Locator("#user")).ToContainTextAsync("Sign out");
         return opened;
     }
 
@@ -44,8 +53,16 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
 
     public async Task SearchAsync(string text)
     {
+        await page.GetByRole(AriaRole.Searchbox).BlurAsync();
         await page.Keyboard.PressAsync("/");
-        await page.Keyboard.TypeAsync($"{text}\n");
+        await page.Keyboard.TypeAsync(text);
+        await PressAsync(Button("Search text"));
+    }
+
+    public async Task ShowStoryAsync(string id)
+    {
+        await page.Keyboard.PressAsync("/");
+        await page.Keyboard.TypeAsync($"{id}\n");
     }
 
     /// <summary>Moves to an element with the tab key, and presses Enter.</summary>
@@ -58,6 +75,13 @@ internal sealed class OpenPage(IBrowserContext context, IPage page) : IAsyncDisp
             await page.Keyboard.PressAsync("Tab");
         }
         await page.Keyboard.PressAsync("Enter");
+    }
+
+    /// <summary>Saves a picture in the folder that <c>PAGE_PICTURES</c> names.</summary>
+    public Task TakePictureAsync(string name)
+    {
+        var folder = Path.Combine(Repository.Root, Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page");
+        return page.ScreenshotAsync(new() { Path = Path.Combine(folder, $"operations-{name}.png"), FullPage = true });
     }
 
     public async Task AssertAccessibleAsync()

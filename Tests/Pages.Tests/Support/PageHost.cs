@@ -20,6 +20,8 @@ internal sealed record MailRequested(string OrderId, string Subject, string Pass
 
 internal sealed record Card(string Holder, string Number);
 
+internal sealed record Purchase(string Status, Card Card, string Password = "");
+
 internal sealed record OrderPlaced(string OrderId, decimal Total);
 
 /// <summary>A small service with the page. The token <c>ann</c> belongs to an operator, and <c>vic</c> to a viewer.</summary>
@@ -35,6 +37,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     public Uri Url => new(_app.Urls.Single());
 
+    public string ConnectionString => _app.Configuration["ConnectionStrings:redis"]!;
+
     public Mailer Mailer => Get<Mailer>();
 
     public IEventPublisher Publisher => Get<IEventPublisher>();
@@ -43,7 +47,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     /// <summary>Starts the service, with a Redis server of its own unless there is a connection string.</summary>
     public static async Task<PageHost> StartAsync(
-        string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null)
+        string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null,
+        Action<IServiceCollection>? configure = null)
     {
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
@@ -61,7 +66,9 @@ internal sealed class PageHost : IAsyncDisposable
             .ConfigureEvent<MailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = (mails, new("orders", 4), mail => mail.OrderId))
             .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
+            .ConfigureRecord<Purchase>(record => record.Partitions = new("orders", 4))
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
+        configure?.Invoke(builder.Services);
         var host = new PageHost(builder.Build(), servers);
         host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
@@ -82,6 +89,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
         page.TraceUrl = new Uri("https://traces.example/detail/");
+        page.Records.Add("purchase");
         page.HiddenFields.UnionWith(["password", "number"]);
     }
 

@@ -31,11 +31,24 @@ internal sealed class FieldMask(ISet<string> names)
         return stored with { Fields = fields, Error = Scrub(stored.Error), StackTrace = Scrub(stored.StackTrace) };
 
         // Exceptions often quote the value that has caused them.
-        string? Scrub(string? text) => text is not null && secrets.AreInBrokenJson
-            ? "This text is hidden, because it may quote a hidden field. That field is not valid JSON."
-            : secrets.Where(secret => secret.Length >= MinSecretLength).OrderByDescending(secret => secret.Length)
-                .Aggregate(text, (rest, secret) => rest?.Replace(secret, Mark, StringComparison.OrdinalIgnoreCase))
-                ?.Replace(Mark, Hidden, StringComparison.Ordinal);
+        string? Scrub(string? text)
+        {
+            if (text is null)
+            {
+                return null;
+            }
+            if (stored.IsPartial && names.Count > 0)
+            {
+                return "Open this large event to see its error.";
+            }
+            if (secrets.AreInBrokenJson)
+            {
+                return "This text is hidden, because it may quote a hidden field. That field is not valid JSON.";
+            }
+            return secrets.Where(secret => secret.Length >= MinSecretLength).OrderByDescending(secret => secret.Length)
+                .Aggregate(text, (rest, secret) => rest.Replace(secret, Mark, StringComparison.OrdinalIgnoreCase))
+                .Replace(Mark, Hidden, StringComparison.Ordinal);
+        }
     }
 
     /// <summary>Returns whether an operator may replace or remove a field with this value.</summary>

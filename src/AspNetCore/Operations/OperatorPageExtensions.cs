@@ -13,9 +13,9 @@ public static class OperatorPageExtensions
 {
     /// <summary>Maps the page for operators, and its JSON endpoints below <c>api/</c>.</summary>
     /// <remarks>
-    /// The page covers the streams that this process has configured, handles, or has published to, with the groups of all services. It logs
-    /// each action with its user in the category <c>AspireRedis.Audit</c>. Without a policy, it works only in the environment Development,
-    /// and only for requests to <c>localhost</c> from the same machine.
+    /// The page covers the streams, jobs and health checks of all services on the deployment. It logs each action with its user in the
+    /// category <c>AspireRedis.Audit</c>. Without a policy, it works only in the environment Development, and only for requests to
+    /// <c>localhost</c> from the same machine.
     /// </remarks>
     /// <param name="routes">The application or a route group.</param>
     /// <param name="path">The path of the page.</param>
@@ -29,7 +29,8 @@ public static class OperatorPageExtensions
         Action<OperatorPageOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(routes);
-        var (options, services) = (new OperatorPageOptions(), routes.ServiceProvider);
+        var options = new OperatorPageOptions();
+        var services = routes.ServiceProvider;
         configure?.Invoke(options);
         options.ViewPolicy ??= options.ActionPolicy;
         if (options.ViewPolicy is null && !services.GetRequiredService<IHostEnvironment>().IsDevelopment())
@@ -44,19 +45,25 @@ public static class OperatorPageExtensions
         var page = routes.MapGroup(path).ExcludeFromDescription();
         var gate = ActivatorUtilities.CreateInstance<PageGate>(services, options);
         var deployment = services.Deployment(options.ConnectionName);
-        var (queries, actions) = (new PageQueries(deployment, options), new PageActions(deployment, options));
+        var queries = new PageQueries(deployment, options);
+        var actions = new PageActions(deployment, options);
 
         Require(page.MapGet("/", gate.ServeFileAsync), options.AsksForToken ? null : options.ViewPolicy);
         Require(page.MapGet("/assets/{file}", gate.ServeFileAsync), options.AsksForToken ? null : options.ViewPolicy);
         Query("overview", async context
             => await queries.OverviewAsync(await gate.MayActAsync(context).ConfigureAwait(false), context).ConfigureAwait(false));
         Query("events", queries.EventsAsync);
+        Query("dead-letters", queries.DeadLettersAsync);
+        Query("records", queries.RecordsAsync);
         Query("jobs", queries.JobsAsync);
         Query("locks", queries.LocksAsync);
         Query("servers", queries.ServersAsync);
         Act<GroupRequest>("groups", actions.ChangeGroupAsync);
         Act<DeadLetterRequest>("dead-letters", actions.ChangeDeadLettersAsync);
+        Act<RetryRequest>("events", actions.RetryAsync);
+        Act<TimerRequest>("timers", actions.ChangeTimerAsync);
         Act<JobRequest>("jobs", actions.ChangeJobAsync);
+        Act<ServiceRequest>("services", actions.ForgetServiceAsync);
         return page;
 
         void Query(string name, Func<HttpContext, Task<object>> readAsync)

@@ -22,10 +22,16 @@ public sealed class OperatorPageOptions
     public bool AsksForToken { get; set; }
 
     /// <summary>
-    /// Gets the names of the properties and headers whose values the page does not show, search or edit. They apply at any depth of an
-    /// event, ignoring case. The ids of events and timers are always visible. Default: none.
+    /// Gets the names of the properties and headers whose values the page does not show, search or edit. They apply at any depth of the
+    /// events and records of all services, ignoring case. The ids of events and timers are always visible. Default: none.
     /// </summary>
     public ISet<string> HiddenFields { get; } = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
+
+    /// <summary>
+    /// Gets the names of the record types that the story of an id shows, such as <c>order</c>. They may belong to any service.
+    /// Default: none.
+    /// </summary>
+    public ISet<string> Records { get; } = new SortedSet<string>(StringComparer.Ordinal);
 
     /// <summary>Gets or sets the URL to which the page appends a trace id, to link to the trace. Default: null, for no links.</summary>
     public Uri? TraceUrl { get; set; }

@@ -114,11 +114,25 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
                 || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address)));
 
     /// <summary>Browsers send one of these headers with every POST request. Other clients send neither.</summary>
-    private static bool IsFromThisOrigin(HttpRequest request)
-        => request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site ? site == "same-origin"
-            // Compares only the host, because a proxy may have terminated TLS.
-            : request.Headers.Origin is not { Count: > 0 } origin
-                || (Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value);
+    private static void DemandSameOrigin(HttpRequest request)
+    {
+        const string Refusal = "Pages from other sites may not make changes here.";
+        if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
+        {
+            if (site != "same-origin")
+            {
+                throw new PageProblem(StatusCodes.Status403Forbidden, Refusal);
+            }
+            return;
+        }
+        // Compares only the host, because a proxy may have terminated TLS.
+        var origin = request.Headers.Origin;
+        if (origin.Count > 0 && !(Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value))
+        {
+            throw new PageProblem(StatusCodes.Status403Forbidden, $"{Refusal} The Origin header is '{origin}', but the Host header is "
+                + $"'{request.Host}'. Behind a proxy, pass on the Host header with its port, or apply X-Forwarded-Host.");
+        }
+    }
 
     /// <summary>Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.</summary>
     private async Task<bool> MeetsAsync(HttpContext context, string? policy)
@@ -141,10 +155,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         {
             throw new PageProblem(StatusCodes.Status403Forbidden, "You may view this page, but not make changes.");
         }
-        if (!IsFromThisOrigin(context.Request))
-        {
-            throw new PageProblem(StatusCodes.Status403Forbidden, "Pages from other sites may not make changes here.");
-        }
+        DemandSameOrigin(context.Request);
         // A form on another site cannot send this content type.
         if (!context.Request.HasJsonContentType())
         {

@@ -1,7 +1,7 @@
+using System.Text.Json;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.AspNetCore.Operations;
 
@@ -11,6 +11,7 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
 {
     private const int MaxEvents = 50;
     private const int MaxExamined = 5_000;
+    private const int MaxExaminedLength = 8_000_000;
     private const int MaxFields = 500;
     private const int MaxValueLength = 10_000;
 
@@ -18,52 +19,87 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
 
     private RedisDeployment Deployment => services.GetRequiredService<RedisDeployment>();
 
-    private EventTypes Events => services.GetRequiredService<EventTypes>();
-
-    /// <summary>Limits the page to the streams that the application uses, so that it cannot read other data in the same Redis.</summary>
-    public static string KnownStream(IServiceProvider services, string? name)
-        => services.GetRequiredService<EventTypes>().Streams.Any(stream => stream.Name == name) ? name!
-            : throw PageProblem.NotFound($"This service uses no stream named '{name}'.");
-
-    public async Task<object> OverviewAsync(bool mayAct, HttpContext context) => new
+    public async Task<object> OverviewAsync(bool mayAct, HttpContext context)
     {
-        Application = services.GetRequiredService<IHostEnvironment>().ApplicationName,
-        User = PageGate.NameOf(context.User),
-        MayAct = mayAct,
-        options.TraceUrl,
-        Jobs = services.GetRequiredService<JobStore>().Jobs.Select(job => job.Name),
-        Streams = await Task.WhenAll(Events.Streams.Select(stream => stream.Name).Order(StringComparer.Ordinal)
-            .Select(stream => DescribeAsync(stream, context.RequestAborted))).ConfigureAwait(false),
-    };
+        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        return new
+        {
+            Application = scope.Instances[0].Service,
+            User = PageGate.NameOf(context.User),
+            MayAct = mayAct,
+            options.TraceUrl,
+            scope.Instances,
+            InstancesError = scope.Failure,
+            Streams = await Task.WhenAll(scope.Events.Streams.OrderBy(stream => stream.Name, StringComparer.Ordinal)
+                .Select(stream => DescribeAsync(scope, stream.Name, context.RequestAborted))).ConfigureAwait(false),
+        };
+    }
 
     public async Task<object> EventsAsync(HttpContext context)
     {
-        var query = context.Request.Query;
+        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        var parameters = context.Request.Query;
+        string? search = parameters["search"];
         var state = Enum.GetValues<EventState>().Cast<EventState?>()
-            .FirstOrDefault(known => $"{known}".Equals(query["state"], StringComparison.OrdinalIgnoreCase))
+            .FirstOrDefault(known => $"{known}".Equals(parameters["state"], StringComparison.OrdinalIgnoreCase))
             ?? throw new ArgumentException("The 'state' must be dead, pending, scheduled, waiting or done.");
-        List<object> items = [];
-        (var examined, string? next) = (0, null);
-        await foreach (var (stored, cursor) in new EventBrowser(Deployment, Events).ReadAsync(
-            KnownStream(services, query["stream"]), query["group"], state, query["cursor"], context.RequestAborted).ConfigureAwait(false))
+        var isSingle = parameters["single"] == "true";
+        var query = new EventQuery(scope.KnownStream(parameters["stream"]), parameters["group"], state, parameters["cursor"])
         {
-            if (stored is not null && _mask.Matches(stored, query["search"]))
+            IsSingle = isSingle,
+            IsWhole = isSingle || !string.IsNullOrEmpty(search),
+            Id = parameters["id"],
+            PartitionKey = parameters["partitionKey"],
+        };
+        List<object> items = [];
+        var examined = 0;
+        var length = 0L;
+        await foreach (var (stored, cursor) in scope.Browser.ReadAsync(query, context.RequestAborted).ConfigureAwait(false))
+        {
+            // The value of a hidden field must not select an event. Otherwise, a viewer could confirm a guess.
+            if (stored is not null && _mask.Matches(stored, search)
+                && (query.Id is null || _mask.Apply(stored).Fields.Values.Contains(query.Id)))
             {
-                items.Add(ViewOf(stored));
+                items.Add(ViewOf(stored, cursor));
             }
-            if (++examined == MaxExamined || items.Count == MaxEvents)
+            examined++;
+            length += stored?.Fields.Values.Sum(value => value.Length) ?? 0;
+            if (examined == MaxExamined || length > MaxExaminedLength || items.Count == MaxEvents)
             {
-                next = cursor;
-                break;
+                return new { items, examined, Next = cursor };
             }
         }
-        return new { items, examined, next };
+        return new { items, examined, Next = (string?)null };
+    }
+
+    /// <summary>Returns the number of a stream's dead letters, and the <c>until</c> that limits an action to these dead letters.</summary>
+    public async Task<object> DeadLettersAsync(HttpContext context)
+    {
+        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        var stream = scope.KnownStream(context.Request.Query["stream"]);
+        // Counting comes second, so that the action never affects more dead letters than the operator has confirmed.
+        var until = await scope.Letters.NewestAsync(stream, context.RequestAborted).ConfigureAwait(false);
+        var sizes = await scope.Browser.DescribeAsync(stream, context.RequestAborted).ConfigureAwait(false);
+        return new { Count = sizes.Dead, until };
+    }
+
+    /// <summary>Returns the records with an id, of the types that the application has allowed.</summary>
+    public async Task<object> RecordsAsync(HttpContext context)
+    {
+        string? id = context.Request.Query["id"];
+        ArgumentException.ThrowIfNullOrEmpty(id);
+        var records = await Task.WhenAll(options.Records.Select(name => FindRecordAsync(name, id, context.RequestAborted)))
+            .ConfigureAwait(false);
+        return new { Items = records.OfType<object>() };
     }
 
     public async Task<object> JobsAsync(HttpContext context)
-        => await services.GetRequiredService<IRecurringJobs>()
-            .ListByNameAsync(context.Request.Query["name"]!, context.Request.Query["cursor"], context.RequestAborted).ConfigureAwait(false)
-            ?? throw PageProblem.NotFound($"This service has no recurring job '{context.Request.Query["name"]}'.");
+    {
+        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        string name = context.Request.Query["name"]!;
+        return await scope.Jobs.ListByNameAsync(name, context.Request.Query["cursor"], context.RequestAborted).ConfigureAwait(false)
+            ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
+    }
 
     public async Task<object> LocksAsync(HttpContext context)
         => await new LeaseFinder(Deployment).FindAsync(context.Request.Query["cursor"], context.RequestAborted).ConfigureAwait(false);
@@ -72,16 +108,17 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
     {
         Shards = await services.GetRequiredService<IDeploymentInspector>().DescribeShardsAsync(context.RequestAborted)
             .ConfigureAwait(false),
+        Memory = services.GetRequiredService<ServerReadings>().Values
+            .Select(reading => new { reading.Node, Used = reading.Memory, Max = reading.MaxMemory }),
         Failovers = Deployment.Primaries.SelectMany(primary => primary.Route?.Observer.Recent ?? []).OrderByDescending(report => report.At),
     };
 
-    private async Task<object> DescribeAsync(string name, CancellationToken cancellationToken)
+    private static async Task<object> DescribeAsync(PageScope scope, string name, CancellationToken cancellationToken)
     {
         try
         {
-            var consumers = services.GetRequiredService<IConsumerGroups>();
-            var (names, length, dead) = await new EventBrowser(Deployment, Events).DescribeAsync(name, cancellationToken)
-                .ConfigureAwait(false);
+            var consumers = scope.Groups;
+            var (names, length, dead) = await scope.Browser.DescribeAsync(name, cancellationToken).ConfigureAwait(false);
             var scheduled = await consumers.CountScheduledAsync(name, cancellationToken).ConfigureAwait(false);
             // Another program may have created a group with a name that this library does not accept.
             var groups = await Task.WhenAll(names.Where(group => !string.IsNullOrWhiteSpace(group))
@@ -95,12 +132,29 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
         }
     }
 
-    private object ViewOf(StoredEvent stored)
+    private async Task<object?> FindRecordAsync(string name, string id, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var browser = ActivatorUtilities.CreateInstance<RecordBrowser>(services);
+            return await browser.FindAsync(name, id, cancellationToken).ConfigureAwait(false) is not { } found ? null
+                : new { name, found.Partitions, Record = ViewOf(found.Record), History = found.History.Select(past => ViewOf(past)) };
+        }
+        catch (Exception e) when (e is InvalidDataException or JsonException || PageGate.IsOfRedis(e))
+        {
+            return new { name, Error = e.Message };
+        }
+    }
+
+    private Task<PageScope> ScopeAsync(HttpContext context) => PageScope.ReadAsync(services, context.RequestAborted);
+
+    private object ViewOf(StoredEvent stored, string? cursor = null)
     {
         var shown = _mask.Apply(stored);
         return new
         {
             shown.Id, shown.At, shown.Group, shown.EntryId, shown.Deliveries, shown.Consumer, shown.StackTrace, shown.TraceId,
+            shown.IsPartial, cursor,
             Error = Shorten(shown.Error),
             Fields = shown.Fields.Take(MaxFields).Select(field => new
             {

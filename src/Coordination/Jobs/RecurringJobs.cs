@@ -3,16 +3,19 @@ namespace AspireRedis.Coordination;
 /// <inheritdoc cref="IRecurringJobs"/>
 internal sealed class RecurringJobs(JobService service, JobStore store, IJobClock clock) : IRecurringJobs
 {
+    /// <summary>Gets or sets the jobs that the page for operators controls, although this process does not run them.</summary>
+    public IEnumerable<JobDefinition> OfOtherServices { get; set; } = [];
+
     public async Task SetAsync(
         string name, string argument, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(argument);
-        var scheduler = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false)
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false)
             ?? throw new ArgumentException($"This service has no job '{name}'. Add it with AddRecurringJob first.", nameof(name));
-        var zone = (timeZone ?? scheduler.Job.Options.TimeZone).Id;
+        var zone = (timeZone ?? job.Options.TimeZone).Id;
         _ = new CronSchedule(cron, zone, name);
-        await store.SetAsync(scheduler.Job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
-        scheduler.Wake();
+        await store.SetAsync(job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
+        service.Schedulers.GetValueOrDefault(name)?.Wake();
     }
 
     public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
@@ -44,26 +47,29 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     public Task<bool> ResumeAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
 
-    private async Task<bool> ChangeAsync(string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change,
-        CancellationToken cancellationToken)
+    public async Task<bool> ChangeAsync(
+        string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change, CancellationToken cancellationToken)
     {
-        var scheduler = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
         var id = RecurringJobState.IdOf(name, argument);
-        var exists = scheduler is not null && await store.ChangeAsync(
-            scheduler.Job, id, change, null, cancellationToken).ConfigureAwait(false);
-        scheduler?.Wake();
+        var exists = job is not null && await store.ChangeAsync(job, id, change, null, cancellationToken).ConfigureAwait(false);
+        service.Schedulers.GetValueOrDefault(name)?.Wake();
         return exists;
     }
 
-    private async Task<JobScheduler?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
+    private async Task<JobDefinition?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        if (service.Schedulers.TryGetValue(name, out var scheduler) && argument is null)
+        if (!service.Schedulers.TryGetValue(name, out var scheduler))
+        {
+            return OfOtherServices.FirstOrDefault(job => job.Name == name);
+        }
+        if (argument is null)
         {
             // The scheduler may not have stored the job yet.
             var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
             await store.DeclareAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
         }
-        return scheduler;
+        return scheduler.Job;
     }
 }

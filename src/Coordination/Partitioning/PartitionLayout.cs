@@ -1,3 +1,4 @@
+using System.Globalization;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -28,6 +29,11 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
     public string Text => _text;
 
     public Partitions? Partitions => partitions;
+
+    /// <summary>Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.</summary>
+    public static Partitions? Parse(string text)
+        => text.Split(" partitions '", 2) is [var count, var quoted]
+            ? new(quoted[..^1], int.Parse(count, CultureInfo.InvariantCulture)) : null;
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
 

@@ -27,6 +27,9 @@ public sealed record DeadLetterFilter
     /// <summary>Gets the search of the page for operators; null for none.</summary>
     internal Func<DeadLetter, bool>? Search { get; init; }
 
+    /// <summary>Gets the entry id of the last dead letter to select in each partition; null for the newest ones.</summary>
+    internal string[]? Until { get; init; }
+
     /// <summary>Returns whether a dead letter meets all conditions except those for its age.</summary>
     internal bool Matches(DeadLetter letter)
         => (Groups.Count == 0 || Groups.Contains(letter.Group))

@@ -5,14 +5,40 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
+/// <summary>Selects the events of a stream that are in one state.</summary>
+/// <param name="Stream">The name of the stream.</param>
+/// <param name="Group">The group. Without one, all entries count as waiting. Dead and scheduled events need none.</param>
+/// <param name="State">The state of the events.</param>
+/// <param name="Cursor">The cursor of the entry after which to start; null to start at the beginning.</param>
+internal sealed record EventQuery(string Stream, string? Group, EventState State, string? Cursor)
+{
+    /// <summary>Gets a value indicating whether to read only the entry at the cursor or, if it is gone, the next one.</summary>
+    public bool IsSingle { get; init; }
+
+    /// <summary>Gets a value indicating whether to load large values. Otherwise, see <see cref="StoredEvent.IsPartial"/>.</summary>
+    public bool IsWhole { get; init; }
+
+    /// <summary>Gets the value that a field of the event must have; null for any event.</summary>
+    public string? Id { get; init; }
+
+    /// <summary>Gets the key of the only partition to read; null for all partitions.</summary>
+    public string? PartitionKey { get; init; }
+}
+
 /// <summary>Reads the events of a stream for operators, in commands that are too small to delay other clients.</summary>
 internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events)
 {
+    public const int MaxEntries = 200;
+
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
     // A script unpacks each timer, which takes much longer than reading an entry.
     private const int MaxTimers = 50;
 
+    // Each pending entry needs a command of its own, so nothing limits their total size.
+    private const int MaxPending = 16;
+
+    private static readonly RedisScript s_entries = RedisScript.Load<EventBrowser>("read-entries", repeatable: true).ForAnyRegion();
     private static readonly RedisScript s_scheduled = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
 
     /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
@@ -29,108 +55,159 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     /// <summary>Reads one partition after another. Dead and done events come newest first, and the others oldest first.</summary>
-    /// <param name="stream">The name of the stream.</param>
-    /// <param name="group">The group. Without one, all entries count as waiting. Dead and scheduled events need none.</param>
-    /// <param name="state">The state of the events.</param>
-    /// <param name="cursor">The cursor of the entry after which to start; null to start at the beginning.</param>
-    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>A row for each entry, so that the caller can limit the work. The event is null if it is not selected.</returns>
     /// <exception cref="ArgumentException">The cursor is invalid.</exception>
     public async IAsyncEnumerable<(StoredEvent? Event, string Cursor)> ReadAsync(
-        string stream, string? group, EventState state, string? cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
+        EventQuery query, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        var ((first, after), size) = (Parse(cursor, state), new ReadSize());
-        for (var number = first; number < parts.Count; number++, after = null)
+        var parts = await events.PartsOfAsync(query.Stream, deployment, cancellationToken).ConfigureAwait(false);
+        var (first, position) = Parse(query.Cursor, query.State);
+        var last = parts.Count - 1;
+        if (query.PartitionKey is not null)
+        {
+            first = events.StreamOf(query.Stream).Layout.NumberOf(query.PartitionKey);
+            last = first;
+        }
+        for (var number = first; number <= last; number++, position = null)
         {
             var part = parts[number];
-            var info = state is EventState.Dead or EventState.Scheduled ? null
-                : await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false);
-            while (true)
+            var group = query.State is EventState.Dead or EventState.Scheduled ? null
+                : await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
+            while (await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false) is [_, ..] rows)
             {
-                var count = Math.Min(size.CountToBrowse(), state == EventState.Scheduled ? MaxTimers : int.MaxValue);
-                var rows = await ((state, info) switch
-                {
-                    (EventState.Dead, _) => DeadAsync(part, after, count, cancellationToken),
-                    (EventState.Scheduled, _) => ScheduledAsync(part, after, count, cancellationToken),
-                    (EventState.Waiting, _) => WaitingAsync(part, after ?? info?.LastDeliveredId, count, cancellationToken),
-                    (EventState.Pending, { } found) => PendingAsync(part, found, after, count, cancellationToken),
-                    (EventState.Done, { } found) => DoneAsync(part, found, after, count, cancellationToken),
-                    _ => Task.FromResult<Row[]>([]),
-                }).ConfigureAwait(false);
-                size.Learn(rows.Sum(row => ReadSize.Measure(row.Raw)), rows.Length);
                 foreach (var row in rows)
                 {
-                    after = row.Position;
-                    var addressee = row.Event?.Group ?? row.Event?.Fields.GetValueOrDefault(StreamFields.OnlyFor) ?? group;
-                    yield return (group is null || addressee == group ? row.Event : null, $"{number}/{after}");
+                    position = row.Position;
+                    yield return (IsSelected(query, row.Event) ? row.Event : null, $"{number}/{position}");
                 }
-                if (rows.Length < count)
+                if (query.IsSingle)
                 {
-                    break;
+                    yield break;
                 }
             }
         }
     }
 
-    private static (int Part, string? After) Parse(string? cursor, EventState state)
-        => cursor is null ? (0, null)
-        : cursor.Split('/', 2) is [var part, var after] && int.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n)
-            && (state != EventState.Scheduled ? StreamEntryId.IsValid(after)
-                : after.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _)) ? (n, after)
-        : throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    /// <summary>Asks the instance that waits to retry an entry to retry it now. Returns false if the entry is not pending.</summary>
+    public async Task<bool> RetryAsync(StreamPart part, string group, string entryId, CancellationToken cancellationToken)
+    {
+        if (await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false) is not { } info
+            || await ListPendingAsync(part, info, entryId, entryId, 1, cancellationToken).ConfigureAwait(false) is [])
+        {
+            return false;
+        }
+        var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
+        await RunAsync(part, database => database.PublishAsync(channel, WakeUps.RetryOf(group) + entryId), cancellationToken)
+            .ConfigureAwait(false);
+        return true;
+    }
 
-    private static Row RowOf(StreamPart part, StreamEntry entry) => new(entry.Id!, entry.Values, new StoredEvent(
-        RedisDeadLetters.IdOf(part, entry.Id!), StreamFields.AppendedAt(entry.Id!), StreamFields.ToText(entry.Values)));
+    /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
+    /// <remarks>If the range ends with <c>-</c>, the newest entries come first.</remarks>
+    public static async Task<StreamEntryReply[]> RangeAsync(
+        RedisDeployment deployment, RedisKey key, string start, string end, int count, bool isWhole, CancellationToken cancellationToken)
+        => StreamEntryReply.ParseAll(await deployment
+            .EvaluateAsync(s_entries, [key], [start, end, count, end == "-", isWhole], cancellationToken).ConfigureAwait(false));
+
+    private static (int Part, string? Position) Parse(string? cursor, EventState state)
+    {
+        if (cursor is null)
+        {
+            return (0, null);
+        }
+        if (cursor.Split('/', 2) is [var part, var position]
+            && int.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n)
+            && (state != EventState.Scheduled ? StreamEntryId.IsValid(position)
+                : position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _)))
+        {
+            return (n, position);
+        }
+        throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    }
+
+    private static bool IsSelected(EventQuery query, StoredEvent? stored)
+    {
+        if (stored is null || (query.Id is not null && !stored.Fields.Values.Contains(query.Id)))
+        {
+            return false;
+        }
+        var addressee = stored.Group ?? stored.Fields.GetValueOrDefault(StreamFields.OnlyFor);
+        return query.Group is null || addressee is null || addressee == query.Group;
+    }
+
+    private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
+        => new(RedisDeadLetters.IdOf(part, entry.Id), StreamFields.AppendedAt(entry.Id), StreamFields.ToText(entry.Fields));
 
     private async Task<StreamGroupInfo?> FindGroupAsync(StreamPart part, string? group, CancellationToken cancellationToken)
         => (await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false))
             .Where(info => StreamKeys.GroupOf(info.Name) == group).Cast<StreamGroupInfo?>().FirstOrDefault();
 
-    private async Task<Row[]> DeadAsync(StreamPart part, string? before, int count, CancellationToken cancellationToken)
-        => Array.ConvertAll(await BackwardsAsync(
-            part, StreamKeys.DeadLettersOf(part.Key), before is null ? "+" : $"({before}", count, cancellationToken).ConfigureAwait(false),
-            entry => new Row(entry.Id!, entry.Values, RedisDeadLetters.Read(part, entry) is { } letter ? StoredEvent.Of(letter) : null));
-
-    private async Task<Row[]> WaitingAsync(StreamPart part, string? after, int count, CancellationToken cancellationToken)
-        => Array.ConvertAll(await RunAsync(
-            part, database => database.StreamRangeAsync(part.Key, $"({after ?? "0-0"}", "+", count, flags: Flags), cancellationToken)
-            .ConfigureAwait(false), entry => RowOf(part, entry));
-
-    private async Task<Row[]> DoneAsync(StreamPart part, StreamGroupInfo group, string? before, int count, CancellationToken token)
+    private async Task<Row[]> ReadRowsAsync(
+        EventQuery query, StreamPart part, StreamGroupInfo? group, string? position, CancellationToken token)
     {
-        var entries = await BackwardsAsync(part, part.Key, before is null ? group.LastDeliveredId! : $"({before}", count, token)
-            .ConfigureAwait(false);
-        // A deleted entry can still be pending, so the range can have more pending ids than entries.
-        var pending = entries.Length == 0 || group.PendingMessageCount == 0 ? []
-            : (await ListPendingAsync(part, group, entries[^1].Id!, entries[0].Id!, 2 * count, token).ConfigureAwait(false))
-                .Select(entry => (string)entry[0]!).ToHashSet();
-        return Array.ConvertAll(entries, entry => pending.Contains(entry.Id!) ? new(entry.Id!, entry.Values, null) : RowOf(part, entry));
+        var start = position is null || query.IsSingle ? position : $"({position}";
+        switch (query.State)
+        {
+            case EventState.Scheduled:
+                return await ScheduledAsync(query, part, position, token).ConfigureAwait(false);
+            case EventState.Dead:
+                var letters = await ReadRangeAsync(StreamKeys.DeadLettersOf(part.Key), start ?? "+", "-").ConfigureAwait(false);
+                return Array.ConvertAll(
+                    letters, entry => new Row(entry.Id, RedisDeadLetters.Read(part, entry) is { } letter ? StoredEvent.Of(letter) : null));
+            case EventState.Waiting:
+                var waiting = await ReadRangeAsync(part.Key, start ?? $"({group?.LastDeliveredId ?? "0-0"}", "+").ConfigureAwait(false);
+                return Array.ConvertAll(waiting, entry => new Row(entry.Id, EventOf(part, entry)));
+            case EventState.Done when group is { } found:
+                var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-").ConfigureAwait(false);
+                return await DoneAsync(query, part, found, delivered, token).ConfigureAwait(false);
+            case EventState.Pending when group is { } found:
+                var pending = await ListPendingAsync(part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token)
+                    .ConfigureAwait(false);
+                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, reply, token))).ConfigureAwait(false);
+            default:
+                return [];
+        }
+
+        Task<StreamEntryReply[]> ReadRangeAsync(string key, string from, string to)
+            => RangeAsync(deployment, key, from, to, query.IsSingle ? 1 : MaxEntries, query.IsWhole, token);
     }
 
-    private async Task<Row[]> PendingAsync(StreamPart part, StreamGroupInfo group, string? after, int count, CancellationToken token)
+    private async Task<Row[]> DoneAsync(
+        EventQuery query, StreamPart part, StreamGroupInfo group, StreamEntryReply[] entries, CancellationToken token)
     {
-        var pending = await ListPendingAsync(part, group, $"({after ?? "0-0"}", "+", count, token).ConfigureAwait(false);
-        return await Task.WhenAll(pending.Select(async reply =>
+        // A deleted entry can still be pending, so the range can have more pending ids than entries.
+        var pending = entries.Length == 0 || group.PendingMessageCount == 0 ? []
+            : (await ListPendingAsync(part, group, entries[^1].Id, entries[0].Id, 2 * MaxEntries, token).ConfigureAwait(false))
+                .Select(entry => (string)entry[0]!).ToHashSet();
+        return await Task.WhenAll(entries.Select(async entry =>
         {
-            var id = (string)reply[0]!;
-            if (await RunAsync(part, database => database.StreamRangeAsync(part.Key, id, id, 1, flags: Flags), token).ConfigureAwait(false)
-                is not [var entry])
+            var stored = pending.Contains(entry.Id) ? null : EventOf(part, entry);
+            // Looking up the failure costs a command, so a list of many events does without it.
+            if ((query.Id is not null || query.IsSingle) && IsSelected(query, stored))
             {
-                return new Row(id, [], null);
+                stored = await WithFailureAsync(stored!, part, query.Group!, entry.Id, token).ConfigureAwait(false);
             }
-            var key = StreamKeys.FailureOf(part.Key, StreamKeys.GroupOf(group.Name), id);
-            var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token).ConfigureAwait(false);
-            var row = RowOf(part, entry);
-            return row with
-            {
-                Event = row.Event! with
-                {
-                    Consumer = (string?)reply[1], Deliveries = new DeliveryCount((long)reply[3]).Deliveries,
-                    Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure,
-                },
-            };
+            return new Row(entry.Id, stored);
         })).ConfigureAwait(false);
+    }
+
+    private async Task<Row> PendingAsync(EventQuery query, StreamPart part, RedisResult reply, CancellationToken token)
+    {
+        var id = (string)reply[0]!;
+        if (await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false) is not [var entry])
+        {
+            return new Row(id, null);
+        }
+        var stored = EventOf(part, entry) with { Consumer = (string?)reply[1], Deliveries = new DeliveryCount((long)reply[3]).Deliveries };
+        return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
+    }
+
+    private async Task<StoredEvent> WithFailureAsync(
+        StoredEvent stored, StreamPart part, string group, string entryId, CancellationToken token)
+    {
+        var key = StreamKeys.FailureOf(part.Key, group, entryId);
+        var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token).ConfigureAwait(false);
+        return stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure };
     }
 
     private async Task<RedisResult[]> ListPendingAsync(
@@ -139,25 +216,20 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             part, database => database.ExecuteAsync("XPENDING", [(RedisKey)part.Key, group.Name, from, to, count], Flags),
             cancellationToken).ConfigureAwait(false))!;
 
-    private async Task<Row[]> ScheduledAsync(StreamPart part, string? after, int count, CancellationToken cancellationToken)
-        => Array.ConvertAll((RedisResult[])(await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key),
-            [count, .. (after?.Split('/', 2) ?? []).Select(text => (RedisValue)text)], cancellationToken).ConfigureAwait(false))!, timer =>
+    private async Task<Row[]> ScheduledAsync(EventQuery query, StreamPart part, string? position, CancellationToken token)
+    {
+        RedisValue[] arguments = [query.IsSingle ? 1 : MaxTimers, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
+        var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token).ConfigureAwait(false);
+        return Array.ConvertAll(StreamEntryReply.ParseAll(reply), timer =>
         {
-            var (id, due) = ((string)timer[0]!, (long)timer[1]);
-            NameValueEntry[] fields = [.. ((RedisValue[])timer[2]!).Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]))];
-            return new Row($"{due}/{id}", fields, new StoredEvent(id, StreamFields.AppendedAt($"{due}-0"), StreamFields.ToText(fields)));
+            var dueAndId = timer.Id.Split('/', 2);
+            var due = StreamFields.AppendedAt($"{dueAndId[0]}-0");
+            return new Row(timer.Id, new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields)));
         });
-
-    /// <remarks>
-    /// If no entry precedes the end of the range, <c>XREVRANGE</c> reads the whole stream (about 100 ms for 250,000 entries with Redis
-    /// 7.0.15). <c>XRANGE</c> detects this case at once.
-    /// </remarks>
-    private Task<StreamEntry[]> BackwardsAsync(StreamPart part, RedisKey key, string end, int count, CancellationToken cancellationToken)
-        => RunAsync(part, async database => await database.StreamRangeAsync(key, "-", end, 1, flags: Flags).ConfigureAwait(false) is []
-            ? [] : await database.StreamRangeAsync(key, "-", end, count, Order.Descending, Flags).ConfigureAwait(false), cancellationToken);
+    }
 
     private Task<T> RunAsync<T>(StreamPart part, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
         => deployment.RunAsync(part.Key, command, repeatable: true, cancellationToken);
 
-    private sealed record Row(string Position, NameValueEntry[] Raw, StoredEvent? Event);
+    private sealed record Row(string Position, StoredEvent? Event);
 }

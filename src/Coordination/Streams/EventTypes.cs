@@ -40,6 +40,17 @@ internal sealed class EventTypes
         return _streams.GetValueOrDefault(stream) ?? new EventStream(stream, null);
     }
 
+    /// <summary>Returns a copy without event types that also knows the streams of other processes.</summary>
+    public EventTypes With(IEnumerable<EventStream> others)
+    {
+        var all = new EventTypes(new Dictionary<Type, EventOptions>(), _json, _retentionPeriod, []);
+        foreach (var stream in Streams.Concat(others))
+        {
+            all._streams.TryAdd(stream.Name, stream);
+        }
+        return all;
+    }
+
     /// <summary>Returns the partitions of a stream.</summary>
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(

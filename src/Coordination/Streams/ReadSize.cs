@@ -34,13 +34,7 @@ internal sealed class ReadSize
     /// <param name="room">The total size that the entries should not exceed, in bytes.</param>
     public int CountToRead(int max, long room = MaxBytes) => (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
 
-    /// <summary>Returns the number of entries to read for an operator, whose search must not delay the other clients of Redis.</summary>
-    public int CountToBrowse() => CountToRead(200, MaxBytes / 16);
-
     /// <summary>Updates the expected size with the entries of a read.</summary>
-    public void Learn(StreamEntry[] entries) => Learn(entries.Sum(e => Measure(e.Values)), entries.Length);
-
-    /// <inheritdoc cref="Learn(StreamEntry[])"/>
     public void Learn(long bytes, int entries)
     {
         if (entries > 0)

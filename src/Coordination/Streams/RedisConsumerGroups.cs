@@ -9,6 +9,7 @@ internal sealed class RedisConsumerGroups(
 {
     private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
     private static readonly RedisScript s_restart = RedisScript.Load<RedisConsumerGroups>("restart-group", repeatable: true);
+    private static readonly RedisScript s_changeTimer = RedisScript.Load<RedisConsumerGroups>("change-timer");
     private static readonly RedisScript s_describe
         = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
 
@@ -86,6 +87,16 @@ internal sealed class RedisConsumerGroups(
             var name = timer.Element.ToString().Split(':', 2);
             return new ScheduledEvent(name[0], name[^1], DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score));
         })];
+    }
+
+    /// <summary>Cancels a timer, or makes it due now. Returns false if the timer with this event id does not exist.</summary>
+    public async Task<bool> ChangeTimerAsync(string stream, string timer, string eventId, bool cancel, CancellationToken cancellationToken)
+    {
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        var results = await Task.WhenAll(parts.Select(
+            part => RunDurablyAsync(s_changeTimer, part, StreamKeys.ScheduleOf(part.Key), [timer, eventId, cancel], cancellationToken)))
+            .ConfigureAwait(false);
+        return results.Contains(1);
     }
 
     /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
@@ -168,10 +179,18 @@ internal sealed class RedisConsumerGroups(
     /// <summary>Runs a script in each partition, and waits for the replicas, so that a failover does not undo it.</summary>
     private Task<long[]> RunDurablyAsync(
         RedisScript script, string stream, string group, RedisValue[] arguments, CancellationToken cancellationToken)
-        => InEachPartAsync(stream, group, async part => (long)await writer.EvaluateAsync(
-            script, KeysOf(part, group), [group, .. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
-            await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false), cancellationToken).ConfigureAwait(false),
+        => InEachPartAsync(
+            stream, group, part => RunDurablyAsync(script, part, KeysOf(part, group), [group, .. arguments], cancellationToken),
             cancellationToken);
+
+    /// <summary>Runs a script whose last argument is the channel that wakes the consumers of a partition.</summary>
+    private async Task<long> RunDurablyAsync(
+        RedisScript script, StreamPart part, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken)
+    {
+        var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
+        var channel = deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
+        return (long)await writer.EvaluateAsync(script, keys, [.. arguments, channel], durability, cancellationToken).ConfigureAwait(false);
+    }
 
     private async Task<T[]> InEachScheduleAsync<T>(
         string stream, Func<IDatabase, RedisKey, Task<T>> readAsync, CancellationToken cancellationToken)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using AspireRedis.Coordination.Diagnostics;
+using AspireRedis.Coordination.Streams.Consuming;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -45,7 +46,7 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
         => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
-            && await RangeAsync(part, entryId, entryId, 1, Order.Ascending, cancellationToken).ConfigureAwait(false) is [var entry]
+            && await RangeAsync(part, entryId, entryId, cancellationToken).ConfigureAwait(false) is [var entry]
             ? Read(part, entry) : null;
 
     public async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
@@ -60,11 +61,11 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         string stream, string id, IReadOnlyDictionary<string, string?> changes, CancellationToken cancellationToken)
     {
         if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not var (part, entryId)
-            || await RangeAsync(part, entryId, entryId, 1, Order.Ascending, cancellationToken).ConfigureAwait(false) is not [var entry])
+            || await RangeAsync(part, entryId, entryId, cancellationToken).ConfigureAwait(false) is not [var entry])
         {
             return null;
         }
-        var fields = StreamFields.UnpackAny([.. entry.Values.Skip(7)]).Where(field => !changes.ContainsKey(field.Name!))
+        var fields = StreamFields.UnpackAny([.. entry.Fields.Skip(7)]).Where(field => !changes.ContainsKey(field.Name!))
             .Concat(changes.Where(change => change.Value is not null).Select(change => new NameValueEntry(change.Key, change.Value)));
         return (string?)await deployment.EvaluateAsync(
             s_requeue, [KeyOf(part), part.Key], [entryId, .. fields.SelectMany(field => new[] { field.Name, field.Value })],
@@ -94,15 +95,22 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         => await MarksOfAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } found
             && (await found.PeekAsync(cancellationToken).ConfigureAwait(false)).Phase >= MarkPhase.HasNamedWrite;
 
+    /// <summary>Returns the entry id of the newest dead letter in each partition, for <see cref="DeadLetterFilter.Until"/>.</summary>
+    public async Task<string[]> NewestAsync(string stream, CancellationToken cancellationToken)
+    {
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        return await Task.WhenAll(parts.Select(part => NewestAsync(part, cancellationToken))).ConfigureAwait(false);
+    }
+
     /// <summary>Returns null for an entry that the library did not write.</summary>
-    public static DeadLetter? Read(StreamPart part, StreamEntry entry)
+    public static DeadLetter? Read(StreamPart part, StreamEntryReply entry)
     {
         // The seven fields that dead-letter.lua adds come first; the original fields may have the same names.
-        var values = entry.Values;
+        var values = entry.Fields;
         return values.Length < 7 || values[0].Name != "dead_group" || !values[3].Value.TryParse(out long deliveries)
             || !values[4].Value.TryParse(out long at) || at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
             ? null
-            : new DeadLetter(IdOf(part, entry.Id!), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
+            : new DeadLetter(IdOf(part, entry.Id), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
                 DateTimeOffset.FromUnixTimeMilliseconds(at), StreamFields.ToText(values[7..]))
             {
                 TraceId = values[5].Value.IsNullOrEmpty ? null : values[5].Value.ToString(),
@@ -127,8 +135,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         return new Marks(marks, StreamKeys.MarksOf(stream, part.Key, letter.Group, epoch, eventId));
     }
 
-    /// <summary>Returns the partition and the entry id that a dead letter's id consists of; null if the id is invalid.</summary>
-    private async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)
+    /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>
+    public async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(id);
         var (parts, entryId) = (await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false), id.Split('@')[0]);
@@ -146,6 +154,10 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     {
         filter ??= new();
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        if (filter.Until is { } limits && (limits.Length != parts.Count || !limits.All(StreamEntryId.IsValid)))
+        {
+            throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(filter));
+        }
         (StreamPart Part, string After, string Until)? resumed = cursor is null ? null
             : cursor.Split('/') is [var last, var newest] && StreamEntryId.IsValid(newest)
                 && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is var (lastPart, lastId)
@@ -170,10 +182,19 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     private async Task<(string After, string Until)> BoundsAsync(
         StreamPart part, DeadLetterFilter filter, CancellationToken cancellationToken)
-        => (filter.YoungerThan is { } youngest ? await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false) : "0-0",
-            filter.OlderThan is { } oldest ? await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false)
-                : await RangeAsync(part, "-", "+", 1, Order.Descending, cancellationToken).ConfigureAwait(false) is [var last]
-                ? (string)last.Id! : "0-0");
+    {
+        var after = filter.YoungerThan is { } youngest
+            ? await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false) : "0-0";
+        if (filter.OlderThan is { } oldest)
+        {
+            return (after, await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false));
+        }
+        return (after, filter.Until?[part.Number ?? 0] ?? await NewestAsync(part, cancellationToken).ConfigureAwait(false));
+    }
+
+    private async Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken)
+        => await EventBrowser.RangeAsync(deployment, KeyOf(part), "+", "-", 1, isWhole: false, cancellationToken).ConfigureAwait(false)
+            is [var newest] ? newest.Id : "0-0";
 
     /// <summary>Returns the lowest id that an entry of this age can have. Redis generates the ids, so the server's clock applies.</summary>
     private async Task<string> IdBeforeAsync(StreamPart part, TimeSpan age, CancellationToken cancellationToken)
@@ -189,29 +210,19 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     private async IAsyncEnumerable<DeadLetter> ReadAsync(
         StreamPart part, string after, string until, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var readSize = new ReadSize();
-        StreamEntry[] page;
-        int count;
-        do
+        while (await RangeAsync(part, $"({after}", until, cancellationToken).ConfigureAwait(false) is [_, ..] page)
         {
-            count = readSize.CountToBrowse();
-            page = await RangeAsync(part, $"({after}", until, count, Order.Ascending, cancellationToken).ConfigureAwait(false);
-            readSize.Learn(page);
             foreach (var entry in page)
             {
-                after = (string)entry.Id!;
+                after = entry.Id;
                 if (Read(part, entry) is { } letter)
                 {
                     yield return letter;
                 }
             }
         }
-        while (page.Length == count);
     }
 
-    private Task<StreamEntry[]> RangeAsync(
-        StreamPart part, string from, string to, int count, Order order, CancellationToken cancellationToken)
-        => deployment.RunAsync(
-            KeyOf(part), database => database.StreamRangeAsync(KeyOf(part), from, to, count, order, CommandFlags.DemandMaster),
-            repeatable: true, cancellationToken);
+    private Task<StreamEntryReply[]> RangeAsync(StreamPart part, string from, string to, CancellationToken cancellationToken)
+        => EventBrowser.RangeAsync(deployment, KeyOf(part), from, to, EventBrowser.MaxEntries, isWhole: true, cancellationToken);
 }

@@ -18,6 +18,9 @@ internal enum EventState
 /// <param name="Fields">The fields of the entry.</param>
 internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictionary<string, string> Fields)
 {
+    /// <summary>Gets a value indicating whether <c>omit-large-values.lua</c> has replaced some values by their size.</summary>
+    public bool IsPartial => Fields.ContainsKey("is_partial");
+
     public string? Group { get; init; }
 
     /// <summary>Gets the id that the entry of a dead letter had in its stream.</summary>

@@ -385,12 +385,12 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
             response.Headers.Location?.ToString());
     }
 
-    /// <summary>Returns all keys, except the receipts and partition counts, whose number does not grow with the requests.</summary>
+    /// <summary>Returns all keys, except receipts, reports and partition counts, whose number does not grow with the requests.</summary>
     private async Task<List<string>> KeysAsync()
     {
         await using var connection = await ConnectionMultiplexer.ConnectAsync($"{redis.ConnectionString},allowAdmin=true");
         var keys = (string[])(await connection.GetDatabase().ExecuteAsync("KEYS", "*"))!;
-        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal)
+        return [.. keys.Where(key => !key.StartsWith("commit:", StringComparison.Ordinal) && key != InstanceReporter.Key
             && !key.EndsWith(":partitions", StringComparison.Ordinal))];
     }
 

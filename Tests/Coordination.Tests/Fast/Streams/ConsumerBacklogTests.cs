@@ -83,7 +83,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
         Assert.Equal([all[1], all[2]], await CursorsAsync(all[0]));
 
         ValueTask<string[]> CursorsAsync(string? after) => new EventBrowser(client.Deployment, topic.Types)
-            .ReadAsync("{paged}", null, EventState.Scheduled, after, default).Select(row => row.Cursor).Take(4).ToArrayAsync();
+            .ReadAsync(new("{paged}", null, EventState.Scheduled, after), default).Select(row => row.Cursor).Take(4).ToArrayAsync();
     }
 
     [Fact]

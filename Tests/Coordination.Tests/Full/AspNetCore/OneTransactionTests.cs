@@ -80,6 +80,10 @@ public sealed class OneTransactionTests
     private static IEnumerable<string> Describe(List<string> command)
     {
         var keys = command.FindAll(argument => argument.Contains("{default}", StringComparison.Ordinal));
+        if (command.Contains(InstanceReporter.Key))
+        {
+            return [];
+        }
         if (command[0] == "WAIT")
         {
             return ["WAIT"];

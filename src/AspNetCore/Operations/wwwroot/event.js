@@ -1,6 +1,6 @@
-import { act, post } from "./api.js";
+import { act, get, post } from "./api.js";
 import { confirmed, openDialog } from "./dialogs.js";
-import { badge, button, h, notify } from "./dom.js";
+import { badge, button, h, linkTo, notify } from "./dom.js";
 import { exactTime, number } from "./format.js";
 
 const badges = {
@@ -12,17 +12,41 @@ export const badgeOf = row => row.state === "pending" && row.error ? badge("warn
 
 export const typeOf = row => row.fields.find(field => field.name === "event_type")?.value.slice(0, 100) || "Event without a type";
 
-const facts = pairs => h("dl", pairs.filter(([, value]) => value != null).map(([name, value]) => [h("dt", name), h("dd", value)]));
+export const payloadOf = row => h("code.line", row.fields.filter(field => !field.isMetadata && field.name !== "is_partial")
+  .map(field => [h("i", `${field.name}: `), `${field.value.slice(0, 80)} `]));
 
-/** Shows everything about an event. Calls remove after the operator has requeued or deleted it. */
-export function showEvent(row, overview, remove) {
+export const facts = pairs =>
+  h("dl", pairs.filter(([, value]) => value != null).map(([name, value]) => [h("dt", name), h("dd", value)]));
+
+/** Shows everything about an event. Calls remove after an action has moved it to another state. */
+export async function showEvent(row, overview, remove) {
+  if (!row.isPartial) return openDrawer(row, overview, remove);
+  // A list does not load large values.
+  try {
+    const { stream, group, state, cursor } = row;
+    const { items: [whole] } = await get("events", { stream, group, state, cursor, single: true });
+    if (whole?.id !== row.id) throw new Error("The event is no longer in this state. Refresh the list.");
+    openDrawer({ ...whole, stream, group, state }, overview, remove);
+  } catch (error) {
+    notify(error.message, true);
+  }
+}
+
+function openDrawer(row, overview, remove) {
+  const timer = { stream: row.stream, id: row.id, eventId: row.fields.find(field => field.name === "event_id")?.value };
   const letter = { stream: row.stream, id: row.id };
   const requeued = `The event was requeued for the group ${row.group}.`;
   const finish = hasSucceeded => {
     dialog.close();
     if (hasSucceeded) remove();
   };
-  const fields = isMetadata => facts(row.fields.filter(field => field.isMetadata === isMetadata).map(field => [field.name, field.value]));
+  const valueOf = ({ name, value }) => /(Id|^id|_id)$/.test(name) && value !== "[hidden]" && value
+    ? h("a", { href: linkTo("story", { id: value }), title: "Show the story of this id", onclick: () => dialog.close() }, value) : value;
+  const fields = isMetadata =>
+    facts(row.fields.filter(field => field.isMetadata === isMetadata).map(field => [field.name, valueOf(field)]));
+  const changeTimer = (action, verb, consequence, outcome, tone) => button(verb, async () => {
+    if (await confirmed(`${verb}?`, consequence, verb, tone)) finish(await act(`timers/${action}`, timer, outcome));
+  }, { tone });
   const status = overview.streams.find(stream => stream.name === row.stream)?.groups?.find(status => status.group === row.group);
   const dialog = openDialog("drawer", typeOf(row),
     button("Close", () => dialog.close(), { tone: "close" }),
@@ -39,6 +63,14 @@ export function showEvent(row, overview, remove) {
           finish(await act("dead-letters/delete", letter, "The dead letter was deleted."));
         }
       }, { tone: "danger" })),
+    row.state === "pending" && row.error && !status?.isPaused && overview.mayAct && h("div.actions", button("Retry now", async () => {
+      const request = { stream: row.stream, group: row.group, id: row.id };
+      finish(await act("events/retry", request, `The group ${row.group} was asked to retry the event. Refresh to see the result.`));
+    }, { tone: "primary" })),
+    row.state === "scheduled" && overview.mayAct && h("div.actions",
+      changeTimer("run", "Run timer now", "Its groups receive the event before its time.", "The timer is due now.", "primary"),
+      changeTimer("cancel", "Cancel timer", "No group will ever receive this event. You cannot undo this.",
+        "The timer was cancelled.", "danger")),
     facts([["State", badgeOf(row)], ["Stream", row.stream], ["Group", row.group], ["Id", row.id],
       [{ dead: "Given up", scheduled: "Due" }[row.state] ?? "Appended", exactTime(row.at)],
       ["Deliveries", row.deliveries == null ? null : number(row.deliveries)], ["Consumer", row.consumer],
@@ -62,7 +94,7 @@ function adviceFor(row, group) {
   if (group?.isPaused && row.state !== "done") return `The group ${row.group} is paused. Resume it in the overview.`;
   return {
     dead: `The group ${row.group} has given up. Fix the cause, and then requeue the event. Only this group receives it again.`,
-    pending: row.error ? "The group retries this event by itself. Fix the cause. To retry at once, pause and resume the group."
+    pending: row.error ? "The group retries this event by itself. Fix the cause. A retry that you request counts as an attempt."
       : "A consumer has received this event, and has not finished it yet.",
     waiting: row.group ? "The group has not received this event yet. If it stays here, check that the group's service is running."
       : "This stream has no consumer group.",

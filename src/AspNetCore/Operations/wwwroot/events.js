@@ -1,7 +1,7 @@
 import { get, post } from "./api.js";
 import { confirmed } from "./dialogs.js";
 import { button, h, linkTo, notify, render, table } from "./dom.js";
-import { badgeOf, showEvent, typeOf } from "./event.js";
+import { badgeOf, payloadOf, showEvent, typeOf } from "./event.js";
 import { count, number, sum, time } from "./format.js";
 
 const pageSize = 50;
@@ -14,6 +14,19 @@ const states = new Map([
   ["done", ["Done", "A group has handled or skipped these events, or given up on them."]],
 ]);
 
+/** Returns the lists that contain the events in a state, optionally only for one stream or group. */
+export function sourcesOf(overview, state, { stream, group } = {}) {
+  return overview.streams.filter(({ name, error }) => !error && (!stream || name === stream)).flatMap(({ name, groups, ...sizes }) => {
+    if (state === "dead") return [{ state, stream: name, group, size: sizes.dead }];
+    if (state === "scheduled") return [{ state, stream: name, size: sizes.scheduled }];
+    if (groups.length === 0) return state === "waiting" ? [{ state, stream: name, size: sizes.length }] : [];
+    return groups.filter(status => !group || status.group === group).map(({ lag, pending, ...status }) => ({
+      state, stream: name, group: status.group,
+      size: state === "pending" ? pending : state === "waiting" ? lag ?? sizes.length : Math.max(0, sizes.length - lag - pending),
+    }));
+  });
+}
+
 /** Lists the events in one state, or searches all states. Each request reads a little, so a search can stop at any time. */
 export function events(root, parameters, leaving) {
   const { stream, group, search } = parameters;
@@ -23,18 +36,7 @@ export function events(root, parameters, leaving) {
   let examined = 0;
   // The running search or action, with its description and the means to cancel it.
   let work = null;
-
-  function sourcesOf(state) {
-    return overview.streams.filter(({ name, error }) => !error && (!stream || name === stream)).flatMap(({ name, groups, ...sizes }) => {
-      if (state === "dead") return [{ state, stream: name, group, size: sizes.dead }];
-      if (state === "scheduled") return [{ state, stream: name, size: sizes.scheduled }];
-      if (groups.length === 0) return state === "waiting" ? [{ state, stream: name, size: sizes.length }] : [];
-      return groups.filter(status => !group || status.group === group).map(({ lag, pending, ...status }) => ({
-        state, stream: name, group: status.group,
-        size: state === "pending" ? pending : state === "waiting" ? lag ?? sizes.length : Math.max(0, sizes.length - lag - pending),
-      }));
-    });
-  }
+  const selectedSources = state => sourcesOf(overview, state, parameters);
 
   async function run(text, steps) {
     const cancellation = new AbortController();
@@ -64,17 +66,26 @@ export function events(root, parameters, leaving) {
   });
 
   async function changeAll(action, verb, outcome, consequence, tone) {
-    const streams = sourcesOf("dead").filter(source => source.size > 0);
-    const which = [search || group ? "all dead letters" : count(sum(streams, source => source.size), "dead letter"),
+    let streams;
+    try {
+      // The action stops at the dead letters that are counted here, however many arrive while the operator decides.
+      streams = await Promise.all(selectedSources("dead")
+        .map(async ({ stream }) => ({ stream, ...await get("dead-letters", { stream }) })));
+    } catch (error) {
+      return notify(error.message, true);
+    }
+    streams = streams.filter(source => source.count > 0);
+    const which = [search || group ? "all dead letters" : count(sum(streams, source => source.count), "dead letter"),
       group && `of the group ${group}`, search && `that match “${search}”`].filter(Boolean).join(" ");
     const names = streams.map(source => source.stream).join(", ");
-    if (!await confirmed(`${verb} ${which}?`, `${consequence} Streams: ${names}.`, verb, tone)) return;
+    const details = `${consequence} Dead letters that arrive from now on are not affected. Streams: ${names}.`;
+    if (!await confirmed(`${verb} ${which}?`, details, verb, tone)) return;
     let changed = 0;
     await run(`${outcome} 0 so far`, async signal => {
       for (const source of streams) {
         // Cancelling waits for the current request. Otherwise, the dead letters that it changes would not be counted.
         for (let cursor; cursor !== null && !signal.aborted; draw()) {
-          const batch = await post(`dead-letters/${action}`, { stream: source.stream, group, search, cursor });
+          const batch = await post(`dead-letters/${action}`, { stream: source.stream, until: source.until, group, search, cursor });
           [changed, cursor] = [changed + batch.count, batch.next];
           work.text = `${outcome} ${number(changed)} so far`;
         }
@@ -90,11 +101,9 @@ export function events(root, parameters, leaving) {
       draw();
       document.querySelector("main").focus();
     };
-    const payload = row.fields.filter(field => !field.isMetadata)
-      .map(field => [h("i", `${field.name}: `), `${field.value.slice(0, 80)} `]);
     return [key, [button(typeOf(row), () => showEvent(row, overview, remove), { tone: "link", subject: row.id }),
       h("small", [row.stream, row.group].filter(Boolean).join(" → "))],
-    badgeOf(row), [row.error && h("span.line.error", row.error), h("code.line", payload)], time(row.at)];
+    badgeOf(row), [row.error && h("span.line.error", row.error), payloadOf(row)], time(row.at)];
   }
 
   function status() {
@@ -118,7 +127,7 @@ export function events(root, parameters, leaving) {
       h("h1", search ? `Events that match “${search}”` : "Events"),
       h("div.toolbar",
         h("nav.tabs", { "aria-label": "States" }, search && tab(null, "All"),
-          [...states].map(([state, [title]]) => tab(state, title, search ? null : sum(sourcesOf(state), source => source.size)))),
+          [...states].map(([state, [title]]) => tab(state, title, search ? null : sum(selectedSources(state), source => source.size)))),
         h("select", { "aria-label": "Stream", onchange }, h("option", { value: "" }, "All streams"),
           overview.streams.map(({ name }) => h("option", { value: name, selected: name === stream }, name))),
         group && h("a", { href: linkTo("events", { ...parameters, group: null }) }, `Show all groups, not only ${group}`)),
@@ -135,7 +144,7 @@ export function events(root, parameters, leaving) {
   return state => {
     overview = state;
     if (sources) return draw();
-    sources = (selected ? [selected] : [...states.keys()]).flatMap(sourcesOf);
+    sources = (selected ? [selected] : [...states.keys()]).flatMap(selectedSources);
     total = sum(sources, source => source.size);
     read();
     // The element survives a change of the address, and ignores its attributes once the user has changed it.

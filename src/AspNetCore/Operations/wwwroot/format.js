@@ -20,6 +20,11 @@ export function duration(total) {
 
 export const exactTime = at => new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
 
+export const preciseTime = at => h("time", { datetime: at }, new Date(at).toLocaleString(undefined,
+  { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits: 3 }));
+
+export const megabytes = bytes => `${number(Math.round(bytes / 104_857.6) / 10)}\u00a0MB`;
+
 export function time(at) {
   const ahead = (new Date(at) - Date.now()) / 1000;
   return h("time", { datetime: at, title: exactTime(at) },

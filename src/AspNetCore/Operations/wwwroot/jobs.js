@@ -12,7 +12,7 @@ const outcomes = {
 /** Reads some pages of the jobs with each name. */
 export async function readJobs(state, pages, signal) {
   const found = { items: [], hasMore: false };
-  for (const name of state.jobs) {
+  for (const name of new Set(state.instances.flatMap(instance => instance.jobs.map(job => job.name)))) {
     let cursor;
     for (let page = 0; page < pages && cursor !== null; page++) {
       const { items, next } = await get("jobs", { name, cursor }, signal);
@@ -38,7 +38,7 @@ export function jobs(root, parameters, signal) {
     if (signal.aborted) return;
     render(root, h("h1", "Recurring jobs"),
       table(["Job", "Next run", "Last runs", ...state.mayAct ? ["Action"] : []], items.map(job => rowOf(job, state.mayAct)),
-        "This service has no recurring jobs."),
+        "No service has recurring jobs."),
       hasMore && h("p", button("Show more", () => {
         pages++;
         dispatchEvent(new Event("changed"));
@@ -48,9 +48,10 @@ export function jobs(root, parameters, signal) {
 
 function rowOf(job, mayAct) {
   const subject = job.argument === null ? job.name : `${job.name} (${job.argument})`;
-  const send = (action, outcome) => act(`jobs/${action}`, { name: job.name, argument: job.argument }, `The job ${subject} ${outcome}.`);
+  const send = (action, outcome, occurrence) =>
+    act(`jobs/${action}`, { name: job.name, argument: job.argument, occurrence }, `The job ${subject} ${outcome}.`);
   const cancel = async () => await confirmed(`Cancel the current run of ${subject}?`, "It is not repeated. The schedule continues.",
-    "Cancel the run") && send("cancel", "was cancelled");
+    "Cancel the run") && send("cancel", "was cancelled", last.occurrence);
   const describe = run => [badge(...outcomes[run.outcome]), " ", time(run.startedAt),
     run.duration && `, took ${duration(seconds(run.duration))}`, run.error && h("span.error", run.error)];
   const [last, ...earlier] = job.history;

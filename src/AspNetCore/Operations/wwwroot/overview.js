@@ -2,12 +2,18 @@ import { act, get } from "./api.js";
 import { badge, button, h, linkTo, render, table } from "./dom.js";
 import { count, duration, number, seconds, sum } from "./format.js";
 import { jobProblem, readJobs } from "./jobs.js";
+import { instancesOf, serviceFindings } from "./services.js";
 
 const maxSamples = 90;
 const lateSeconds = 30;
 const samples = new Map();
 
-const groupsOf = state => state.streams.flatMap(stream => stream.groups ?? []);
+const groupsOf = state => state.streams.flatMap(stream => stream.groups ?? []).map(group => {
+  const known = instancesOf(state, group);
+  // Without the reports of the other instances, the number is unknown.
+  const instances = state.instancesError ? null : known.filter(instance => instance.isRunning).length;
+  return { ...group, instances, services: [...new Set(known.map(instance => instance.service))] };
+});
 const keyOf = group => JSON.stringify([group.stream, group.group]);
 
 export function recordSample(state) {
@@ -27,13 +33,13 @@ export function overview(root, parameters, signal) {
 }
 
 function draw(root, state, others, isComplete) {
-  const [groups, findings] = [groupsOf(state), [...streamFindings(state), ...others]];
+  const [groups, findings] = [groupsOf(state), [...serviceFindings(state), ...streamFindings(state), ...others]];
   // A zero would look healthy while Redis is unavailable.
   const figureOf = value => !state.streams.some(stream => stream.error) ? number(value) : value > 0 ? `${number(value)}+` : "?";
   const tile = (title, name, value, explanation) => h(`a.card.tile${name === "dead" && value > 0 ? ".alarm" : ""}`,
     { href: linkTo("events", { state: name }) }, h("span", title), h("b", figureOf(value)), h("small", explanation));
   render(root,
-    h("h1", findings.length > 0 ? `${count(findings.length, "thing")} to look at` : isComplete ? "Nothing is stuck" : "Checking…"),
+    h("h1", findings.length > 0 ? `${count(findings.length, "thing")} to look at` : isComplete ? "No problem found" : "Checking…"),
     h("ul.findings", findings.map(([tone, text, href]) => h(`li.${tone}`, { "data-key": href }, h("a", { href }, text)))),
     h("div.tiles",
       tile("Dead", "dead", sum(state.streams, stream => stream.dead), "not retried any more"),
@@ -41,7 +47,7 @@ function draw(root, state, others, isComplete) {
       tile("Waiting", "waiting", sum(groups, group => group.lag), "not delivered yet"),
       tile("Scheduled", "scheduled", sum(state.streams, stream => stream.scheduled), "due at a later time")),
     h("h2", "Consumer groups"),
-    table(["Group", "State", "#Waiting", "#Pending", "#Oldest pending", "Backlog trend", ...state.mayAct ? ["Action"] : []],
+    table(["Group", "State", "#Instances", "#Waiting", "#Pending", "#Oldest pending", "Backlog trend", ...state.mayAct ? ["Action"] : []],
       groups.map(group => rowOf(group, state.mayAct)), "No consumer group was found."));
 }
 
@@ -50,7 +56,8 @@ function rowOf(group, mayAct) {
   const figure = (value, state) => value === 0 ? h("span.muted", "0")
     : h("a", { href: linkTo("events", { state, ...selection }), "aria-label": `${number(value)} ${state}` }, number(value));
   const [verb, action, outcome] = group.isPaused ? ["Resume", "resume", "resumed"] : ["Pause", "pause", "paused"];
-  return [keyOf(group), [h("b", group.group), h("small", group.stream)], badge(...conditionOf(group)), figure(group.lag, "waiting"),
+  return [keyOf(group), [h("b", group.group), h("small", group.stream)], badge(...conditionOf(group)),
+    [number(group.instances), h("small", group.services.join(", "))], figure(group.lag, "waiting"),
     figure(group.pending, "pending"), group.oldestPendingAge ? duration(seconds(group.oldestPendingAge)) : h("span.muted", "none"),
     graph(samples.get(keyOf(group))),
     ...mayAct ? [button(verb, () => act(`groups/${action}`, selection, `The group ${group.group} is ${outcome} in all instances.`),
@@ -60,6 +67,11 @@ function rowOf(group, mayAct) {
 /** Returns the tone and name of a group's state. For a problem, adds a description and the state of the affected events. */
 function conditionOf(group) {
   const [waiting, age] = [`${group.lag === null ? "many events" : count(group.lag, "event")} waiting`, seconds(group.oldestPendingAge)];
+  if (group.instances === 0) {
+    // The finding about a stopped service names its groups, so an idle group needs none of its own.
+    const isCovered = group.services.length > 0 && group.lag === 0 && group.pending === 0;
+    return ["bad", "No instance", !isCovered && `has no running instance, and ${waiting}`, "waiting"];
+  }
   if (group.isPaused) return ["warn", "Paused", `is paused, with ${waiting}`, "waiting"];
   if (age > lateSeconds) return ["warn", "Delayed", `has not finished an event that is ${duration(age)} old`, "pending"];
   if (group.lag !== 0 && (group.consumers === 0 || seconds(group.silentFor) > lateSeconds)) {

@@ -5,10 +5,12 @@ import { jobs } from "./jobs.js";
 import { locks } from "./locks.js";
 import { overview, recordSample } from "./overview.js";
 import { servers } from "./servers.js";
+import { services } from "./services.js";
+import { story } from "./story.js";
 
 const refreshMilliseconds = 2_000;
 // A view is a function of its element, its parameters, and a signal that ends it. It returns the function that refreshes it.
-const views = new Map(Object.entries({ overview, events, jobs, locks, servers }));
+const views = new Map(Object.entries({ overview, events, story, jobs, locks, services, servers }));
 const [problem, search] = [document.getElementById("problem"), document.querySelector("#search input")];
 let leaving, refreshView, timer, latest;
 let refreshes = 0;
@@ -24,7 +26,7 @@ function navigate() {
     if (root.contains(document.activeElement)) document.querySelector("main").focus();
     root.replaceChildren();
   }
-  [root.dataset.name, search.value] = [name, parameters.search ?? ""];
+  [root.dataset.name, search.value] = [name, parameters.search ?? parameters.id ?? ""];
   document.querySelectorAll("header nav a").forEach(link => { link.ariaCurrent = link.hash === `#${name}` ? "page" : null; });
   refreshView = views.get(name)(root, parameters, leaving.signal);
   refresh();
@@ -56,7 +58,8 @@ async function refresh() {
 
 document.getElementById("search").onsubmit = event => {
   event.preventDefault();
-  const link = linkTo("events", { search: search.value.trim() });
+  const text = search.value.trim();
+  const link = event.submitter?.value === "events" ? linkTo("events", { search: text }) : linkTo("story", { id: text });
   if (location.hash === link) navigate();
   else location.hash = link;
 };

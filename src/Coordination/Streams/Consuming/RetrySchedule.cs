@@ -33,6 +33,15 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         Add(entry, longest * (1 - (Random.Shared.NextDouble() / 2)));
     }
 
+    /// <summary>Ends the delay of an entry. Does nothing unless the entry is waiting for its retry in this instance.</summary>
+    public void RetryNow(string entryId)
+    {
+        if (Array.Find(inFlight.Snapshot(), entry => entry.Id == entryId) is { IsScheduled: true } waiting)
+        {
+            _due.Writer.TryWrite((waiting, waiting.RetryAt));
+        }
+    }
+
     /// <summary>Claims and dispatches the entries whose retry is due, until the consumer stops.</summary>
     public async Task RunAsync(Dispatcher dispatcher)
     {

@@ -23,6 +23,7 @@ internal sealed class StreamConsumer(GroupContext group, EventProcessor processo
         var inFlight = new InFlightEntries(group.Clock, group.Options.MaxPending);
         var acknowledger = new Acknowledger(group, inFlight);
         var retries = new RetrySchedule(group, inFlight, stopping);
+        wakeUps.OnRetry = retries.RetryNow;
         var dispatcher = new Dispatcher(group, inFlight, processor, acknowledger, retries);
         var pending = new PendingEntries(group, inFlight, dispatcher);
         var reader = new GroupReader(group, inFlight, dispatcher, pending, wakeUps);

@@ -21,7 +21,14 @@ internal sealed class WakeUps(GroupContext group)
     private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
 
     private readonly RedisChannel _channel = RedisChannel.Literal(StreamKeys.ChannelOf(group.Stream));
+    private readonly string _retry = RetryOf(group.Options.Group);
     private readonly ConcurrentDictionary<string, TaskCompletionSource> _waiting = new(StringComparer.Ordinal);
+
+    /// <summary>Gets or sets the callback that receives the id of an entry that an operator wants to retry now.</summary>
+    public Action<string>? OnRetry { get; set; }
+
+    /// <summary>Returns the start of the message that asks a group to retry an entry now. The entry id follows.</summary>
+    public static string RetryOf(string groupName) => $"retry {groupName} ";
 
     /// <summary>Returns a task that the next such message completes. Call this before you ask Redis, so that you miss no message.</summary>
     public Task Next(string message) => (_waiting[message] = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
@@ -50,7 +57,15 @@ internal sealed class WakeUps(GroupContext group)
         }
     }
 
-    private void OnMessage(RedisChannel channel, RedisValue message) => Wake(message.ToString());
+    private void OnMessage(RedisChannel channel, RedisValue message)
+    {
+        var text = message.ToString();
+        Wake(text);
+        if (text.StartsWith(_retry, StringComparison.Ordinal))
+        {
+            OnRetry?.Invoke(text[_retry.Length..]);
+        }
+    }
 
     private void WakeAll() => _waiting.Keys.ToList().ForEach(Wake);
 }

@@ -1,0 +1,39 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.AspNetCore;
+
+/// <summary>Runs all health checks of the application for the report of this instance.</summary>
+/// <remarks><see cref="HealthCheckService"/> would log each failed check every time, and wait for a check that hangs.</remarks>
+internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<HealthCheckServiceOptions> options)
+{
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(5);
+
+    public async Task<IReadOnlyList<FailedCheck>> RunAsync(CancellationToken cancellationToken)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(s_timeout);
+        var results = await Task.WhenAll(options.Value.Registrations.Select(check => RunAsync(check, timeout.Token))).ConfigureAwait(false);
+        return [.. results.OfType<FailedCheck>()];
+    }
+
+    private async Task<FailedCheck?> RunAsync(HealthCheckRegistration check, CancellationToken token)
+    {
+        HealthCheckResult result;
+        try
+        {
+            var scope = scopes.CreateAsyncScope();
+            await using var disposal = scope.ConfigureAwait(false);
+            var instance = check.Factory(scope.ServiceProvider);
+            result = await Task.Run(() => instance.CheckHealthAsync(new() { Registration = check }, token), token)
+                .WaitAsync(token).ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            result = new(check.FailureStatus, token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message);
+        }
+        return result.Status == HealthStatus.Healthy ? null : new(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
+    }
+}

@@ -1,0 +1,67 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.AspNetCore.Operations;
+
+/// <summary>The streams and jobs that one request may use: those of this instance, and those that other instances have reported.</summary>
+internal sealed class PageScope
+{
+    private readonly IServiceProvider _services;
+
+    private PageScope(IServiceProvider services, List<InstanceReport> instances, string? failure)
+    {
+        _services = services;
+        Instances = instances;
+        Failure = failure;
+        var streams = instances.SelectMany(instance => instance.Streams);
+        Events = services.GetRequiredService<EventTypes>().With(streams.Select(stream => new EventStream(stream.Name, stream.Partitions)));
+    }
+
+    /// <summary>Gets the running instances, and the last instance of each service that has no running one.</summary>
+    public List<InstanceReport> Instances { get; }
+
+    /// <summary>Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.</summary>
+    public string? Failure { get; }
+
+    public EventTypes Events { get; }
+
+    public EventBrowser Browser => ActivatorUtilities.CreateInstance<EventBrowser>(_services, Events);
+
+    public RedisConsumerGroups Groups => ActivatorUtilities.CreateInstance<RedisConsumerGroups>(_services, Events);
+
+    public RedisDeadLetters Letters => ActivatorUtilities.CreateInstance<RedisDeadLetters>(_services, Events);
+
+    public RecurringJobs Jobs
+    {
+        get
+        {
+            var jobs = ActivatorUtilities.CreateInstance<RecurringJobs>(_services);
+            jobs.OfOtherServices = Instances.SelectMany(instance => instance.Jobs).Select(job => new JobDefinition(
+                job.Name, typeof(IRecurringJob), null, new() { OverdueAfter = job.OverdueAfter, FreesMemory = job.FreesMemory }));
+            return jobs;
+        }
+    }
+
+    public static async Task<PageScope> ReadAsync(IServiceProvider services, CancellationToken cancellationToken)
+    {
+        var reporter = services.GetRequiredService<InstanceReporter>();
+        var own = reporter.Describe();
+        try
+        {
+            var stored = await reporter.ReadAllAsync(cancellationToken).ConfigureAwait(false);
+            var all = stored.Where(report => report.Id != own.Id).OrderByDescending(report => report.At).Prepend(own).ToList();
+            var running = all.FindAll(report => report.IsRunning);
+            var stopped = all.ExceptBy(running.Select(report => report.Service), report => report.Service);
+            return new PageScope(services, [.. running, .. stopped], reporter.Failure);
+        }
+        catch (Exception e) when (PageGate.IsOfRedis(e))
+        {
+            // The health checks of this instance explain the outage.
+            return new PageScope(services, [own], e.Message);
+        }
+    }
+
+    /// <summary>Limits the page to the streams that a service uses, so that it cannot read other data in the same Redis.</summary>
+    public string KnownStream(string? name) => Events.Streams.Any(stream => stream.Name == name) ? name!
+        : throw PageProblem.NotFound($"No service has reported a stream named '{name}'. {Failure}".TrimEnd());
+}

@@ -1,0 +1,57 @@
+import { act } from "./api.js";
+import { confirmed } from "./dialogs.js";
+import { badge, button, h, render, table } from "./dom.js";
+import { time } from "./format.js";
+
+const viewsOfChecks = new Map([["redis", "#servers"], ["redis-server", "#servers"], ["jobs", "#jobs"]]);
+
+/** Returns the instances that have a group, including the last one of a service that has stopped. */
+export const instancesOf = (state, { stream, group }) =>
+  state.instances.filter(instance => instance.groups.some(own => own.stream === stream && own.group === group));
+
+const workOf = (groups, jobs) => [...new Set([...groups.map(own => own.group), ...jobs.map(job => job.name)])].join(", ");
+
+/** Returns the problems that the services have reported, and the services that have stopped. */
+export function* serviceFindings(state) {
+  if (state.instancesError) yield ["bad", `The state of other instances is unknown: ${state.instancesError}`, "#services"];
+  for (const { service, groups, jobs } of state.instances.filter(instance => !instance.isRunning)) {
+    const work = workOf(groups, jobs);
+    yield ["bad", `The service ${service} is not running, so it answers no requests${work && `. Its groups and jobs are idle: ${work}`}`,
+      "#services"];
+  }
+  const checks = state.instances.filter(instance => instance.isRunning)
+    .flatMap(({ service, failedChecks }) => failedChecks.map(check => ({ ...check, service, text: newsIn(check) })))
+    .filter(check => check.text);
+  // All instances report a problem of Redis, each with slightly different figures.
+  for (const same of Map.groupBy(checks, check => check.name + check.text.replace(/\d+/g, "")).values()) {
+    const [{ name, text, isUnhealthy }] = same;
+    const services = [...new Set(same.map(check => check.service))].sort().join(", ");
+    yield [isUnhealthy ? "bad" : "warn", `${text} (health check ${name} of ${services})`, viewsOfChecks.get(name) ?? "#services"];
+  }
+}
+
+/** Leaves out the dead letters and paused groups, for which the overview has findings with a link to their events. */
+const newsIn = ({ name, description }) => name !== "consumers" || !description ? description || "A check fails."
+  : description.split(/(?<=\.) /).filter(sentence => !/(dead letters|is paused)\.$/.test(sentence)).join(" ");
+
+export const services = root => state => render(root, h("h1", "Services"),
+  h("p.muted", "Each instance reports to Redis every five seconds. It counts as stopped after 20 seconds of silence."),
+  h("div", state.instancesError && h("p.banner.bad", `The state of other instances is unknown: ${state.instancesError}`)),
+  table(["Service", "State", "Groups and jobs", "Failed health checks"],
+    state.instances.toSorted((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
+      .map(instance => rowOf(instance, state.mayAct))));
+
+function rowOf({ id, service, process, isRunning, at, groups, jobs, failedChecks }, mayAct) {
+  const forget = async () => await confirmed(`Forget ${service}?`,
+    "Do this only for a service that will not return. The page then omits its jobs, and the streams that only it has used.", "Forget")
+    && act("services/forget", { name: service }, `The service ${service} was forgotten.`);
+  const work = workOf(groups, jobs);
+  if (!isRunning) {
+    return [id, [h("b", service), h("small", process)], [badge("bad", "Not running"), h("small", "Last seen ", time(at))], work,
+      mayAct && button("Forget", forget, { subject: service })];
+  }
+  return [id, [h("b", service), h("small", process)],
+    failedChecks.length > 0 ? badge("warn", "Has problems") : badge("good", "Healthy"), work,
+    failedChecks.length === 0 ? h("span.muted", "none")
+      : failedChecks.map(check => h("div", h("b", check.name), ` ${check.description ?? ""}`))];
+}

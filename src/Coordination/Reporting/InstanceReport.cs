@@ -1,0 +1,26 @@
+using System.Text.Json.Serialization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Runs the health checks of the application, and returns those that are not healthy.</summary>
+internal delegate Task<IReadOnlyList<FailedCheck>> HealthProbe(CancellationToken cancellationToken);
+
+/// <summary>Describes an instance of a service for the page for operators, which may run in another process.</summary>
+internal sealed record InstanceReport(
+    string Id, string Service, string Process, bool IsRunning, StreamReport[] Streams, IReadOnlyList<ConsumerGroupRegistration> Groups,
+    JobReport[] Jobs, IReadOnlyList<FailedCheck> FailedChecks)
+{
+    /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
+    public DateTimeOffset? At { get; init; }
+}
+
+internal sealed record StreamReport(string Name, Partitions? Partitions);
+
+/// <summary>The options that another process needs to change a job.</summary>
+internal sealed record JobReport(string Name, TimeSpan OverdueAfter, bool FreesMemory);
+
+internal sealed record FailedCheck(string Name, string? Description, bool IsUnhealthy = false);
+
+[JsonSourceGenerationOptions(RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(InstanceReport))]
+internal sealed partial class ReportJson : JsonSerializerContext;

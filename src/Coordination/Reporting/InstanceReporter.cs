@@ -1,0 +1,98 @@
+using System.Globalization;
+using System.Text.Json;
+using AspireRedis.Coordination.Diagnostics;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Stores the report of this instance in Redis every five seconds, and reads the reports of all instances.</summary>
+internal sealed class InstanceReporter(
+    RedisDeployment deployment, EventTypes events, ConsumerGroupService consumers, JobStore jobs, JobAlarms alarms, TimeProvider clock,
+    IHostEnvironment? host = null, HealthProbe? probe = null) : BackgroundService
+{
+    public const string Key = "redis:instances";
+
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_maxSilence = TimeSpan.FromSeconds(20);
+    private static readonly RedisScript s_report = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
+
+    private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
+    private readonly Guid _instance = Guid.NewGuid();
+    private volatile IReadOnlyList<FailedCheck> _failedChecks = [];
+    private volatile string? _failure;
+
+    /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
+    public string? Failure => _failure;
+
+    public InstanceReport Describe() => new(
+        $"{_instance:N}{_service}", _service, $"{Environment.MachineName}-{Environment.ProcessId}", IsRunning: true,
+        [.. events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions))], consumers.Registrations,
+        [.. jobs.Jobs.Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory))], _failedChecks);
+
+    /// <summary>Runs the health checks, and stores the report.</summary>
+    public async Task ReportAsync(CancellationToken cancellationToken)
+    {
+        _failedChecks = probe is null
+            ? [.. consumers.Failures.Concat(alarms.Problems).Select(problem => new FailedCheck("background work", problem))]
+            : await probe(cancellationToken).ConfigureAwait(false);
+        await StoreAsync(Describe(), cancellationToken).ConfigureAwait(false);
+        _failure = null;
+    }
+
+    public async Task<List<InstanceReport>> ReadAllAsync(CancellationToken cancellationToken)
+    {
+        var values = await deployment.RunAsync(
+            Key, database => database.HashValuesAsync(Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
+        var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
+        // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses writes.
+        var oldest = reports.Max(report => report.At) - s_maxSilence;
+        return reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
+    }
+
+    /// <summary>Deletes the reports of a service's instances that are not running, and returns their number.</summary>
+    public async Task<long> ForgetAsync(string service, CancellationToken cancellationToken)
+    {
+        var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
+        RedisValue[] ids = [.. reports.Where(report => report.Service == service && !report.IsRunning).Select(report => report.Id)];
+        return await deployment.RunAsync(Key, database => database.HashDeleteAsync(Key, ids), repeatable: true, cancellationToken)
+            .ConfigureAwait(false);
+    }
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        // A health check that ran before the connection is open would report an outage.
+        await deployment.WaitUntilStartedAsync(stoppingToken).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Loop.EveryAsync(s_interval, clock, () => ReportAsync(stoppingToken), e => _failure = e.Message, stoppingToken, startNow: true)
+            .ConfigureAwait(false);
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(1));
+        await StoreAsync(Describe() with { IsRunning = false }, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Returns null for a report that this version cannot read, so that it does not hide the others.</summary>
+    private static InstanceReport? Parse(RedisValue value)
+    {
+        try
+        {
+            var parts = value.ToString().Split(' ', 2);
+            var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(parts[0], CultureInfo.InvariantCulture));
+            return JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport) is { } report ? report with { At = at } : null;
+        }
+        catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
+        {
+            return null;
+        }
+    }
+
+    private async Task StoreAsync(InstanceReport report, CancellationToken cancellationToken)
+    {
+        if (deployment.IsStandby)
+        {
+            return;
+        }
+        var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
+        await deployment.EvaluateAsync(s_report, [Key], [report.Id, json, (long)s_maxSilence.TotalMilliseconds], cancellationToken)
+            .ConfigureAwait(false);
+    }
+}
