@@ -40,7 +40,7 @@ function openDrawer(row, overview, remove) {
     dialog.close();
     if (hasSucceeded) remove();
   };
-  const valueOf = ({ name, value }) => /(Id|^id|_id)$/.test(name) && value !== "[hidden]" && value
+  const valueOf = ({ name, value }) => /(Id|^id)$/.test(name) && value !== "[hidden]" && value
     ? h("a", { href: linkTo("story", { id: value }), title: "Show the story of this id", onclick: () => dialog.close() }, value) : value;
   const fields = isMetadata =>
     facts(row.fields.filter(field => field.isMetadata === isMetadata).map(field => [field.name, valueOf(field)]));
