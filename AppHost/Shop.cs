@@ -18,7 +18,8 @@ internal sealed class Shop
         Services = ShopService.All.ToDictionary(service => service, service => (standbyRegion is null
             ? builder.AddDotnetProject(service.Name, $"../{service.Project}/{service.Project}.csproj")
             : builder.AddProjectOnAnyPort($"{service.Name}-{standbyRegion}", service.Project)).WithRedisSettings());
-        var (inventory, orders) = (Services[ShopService.Inventory], Services[ShopService.Orders]);
+        var inventory = Services[ShopService.Inventory];
+        var orders = Services[ShopService.Orders];
         orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page").WaitFor(inventory)
             .WithService(inventory, ShopService.Inventory.Name);
         orders.WithUrlForEndpoint(

@@ -11,7 +11,9 @@ internal static class ShopCommands
 {
     public static void AddCommands(this Shop shop, ShopKeys keys)
     {
-        var (client, worker, isSlow) = (new ShopClient(shop, keys), shop.Services[ShopService.Notifications], false);
+        var client = new ShopClient(shop, keys);
+        var worker = shop.Services[ShopService.Notifications];
+        var isSlow = false;
         worker.WithEnvironment(context => context.EnvironmentVariables["Mail__PickupDelay"] = isSlow ? "00:00:20" : "00:00:00");
 
         shop.Services[ShopService.Inventory].Add("seed", "Seed products", "BoxMultiple",

@@ -111,7 +111,11 @@ internal static class ShopRedisExtensions
     {
         var configuration = service.ApplicationBuilder.Configuration;
         var isCluster = configuration.ReadTopology() == ShopTopology.Cluster;
-        var count = configuration[ShopPartitions.Setting] is { Length: > 0 } setting ? setting : isCluster ? "8" : "1";
+        var count = configuration[ShopPartitions.Setting];
+        if (string.IsNullOrEmpty(count))
+        {
+            count = isCluster ? "8" : "1";
+        }
         // Without Sentinels, a service that starts while the replicas are down could not know that it must wait for them.
         return service.WithEnvironment("Orders__Partitions", ShopPartitions.Parse(count).Orders.Count.ToString(CultureInfo.InvariantCulture))
             .WithEnvironment("Redis__Durability", isCluster ? "Replica" : "");

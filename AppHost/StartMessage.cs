@@ -5,7 +5,8 @@ internal static class StartMessage
 {
     public static string Create(IReadOnlyDictionary<string, string> endpoints)
     {
-        var (orders, inventory) = (endpoints["ORDERS_URL"], endpoints["INVENTORY_URL"]);
+        var orders = endpoints["ORDERS_URL"];
+        var inventory = endpoints["INVENTORY_URL"];
         var dashboard = endpoints["DASHBOARD_URL"] is { Length: > 0 } url ? url : "off";
         var standby = !endpoints.TryGetValue("ORDERS_URL_STANDBY", out var standbyOrders) ? "" : $"""
 

@@ -3,7 +3,7 @@ namespace AspireRedis.Contracts;
 // A new property needs a default value. Otherwise, handlers cannot read the events that are already in a stream.
 
 /// <summary>An order was placed: it is stored and its items are reserved, but it has not been paid yet.</summary>
-public sealed record OrderPlaced(string OrderId, string UserId, decimal TotalCost, IReadOnlyList<OrderedLine> Lines);
+public sealed record OrderPlaced(string OrderId, string UserId, decimal TotalCost);
 
 /// <summary>An order was paid, so its items are sold. This is final.</summary>
 public sealed record OrderPaid(string OrderId, IReadOnlyList<OrderedLine> Lines);
@@ -11,8 +11,11 @@ public sealed record OrderPaid(string OrderId, IReadOnlyList<OrderedLine> Lines)
 /// <summary>An order can no longer be paid, so its items may return to stock. This is final, and may be published again.</summary>
 public sealed record OrderEnded(string OrderId, IReadOnlyList<string> Skus);
 
-/// <summary>Items are still reserved for an order that should have been placed by now. If it was not, Orders.Api ends it.</summary>
+/// <summary>Items are still reserved for an order. This is published regularly until the reservation ends.</summary>
 public sealed record ReservationOverdue(string OrderId, string Sku);
+
+/// <summary>The answer to <see cref="ReservationOverdue"/> for a paid order, in case its <see cref="OrderPaid"/> was lost.</summary>
+public sealed record ReservationPaid(string OrderId, string Sku);
 
 /// <summary>Requests an email to the <see cref="Recipient"/> of an order.</summary>
 public sealed record EmailRequested(string OrderId, string Subject, string Body, bool IsAboutUnpaidOrder = false);
@@ -22,7 +25,7 @@ public sealed record OrderedLine(string Sku, int Quantity, decimal UnitPrice);
 
 /// <summary>
 /// The email address of an order, and the time of its last email. Orders.Api and Notifications.Worker share this record, whose id is the
-/// order id. Events do not contain the address, because it must be deleted together with the order.
+/// order id. It is deleted with the order, or a day after the order's final email. Events therefore do not contain the address.
 /// </summary>
 public sealed record Recipient(string Email, DateTimeOffset? MailedAt = null);
 

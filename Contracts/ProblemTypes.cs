@@ -24,6 +24,12 @@ public static class ProblemTypes
     /// <summary>409: The customer or the network address already holds its share of a product without having paid.</summary>
     public const string TooManyUnpaidItems = "urn:aspireredis:problem:too-many-unpaid-items";
 
+    /// <summary>409: The customer or the network address has left too many orders unpaid today.</summary>
+    public const string TooManyUnpaidOrders = "urn:aspireredis:problem:too-many-unpaid-orders";
+
+    /// <summary>409: The order has been paid, so it cannot be cancelled.</summary>
+    public const string OrderConfirmed = "urn:aspireredis:problem:order-confirmed";
+
     /// <summary>409: The order still awaits its payment, so it cannot be deleted.</summary>
     public const string OrderPlaced = "urn:aspireredis:problem:order-placed";
 

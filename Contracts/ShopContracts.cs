@@ -15,6 +15,7 @@ public static class ShopContracts
             .ConfigureRecord<Recipient>(record => record.Partitions = partitions.Orders)
             .ConfigureEvent<OrderPlaced>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, placed => placed.OrderId))
             .ConfigureEvent<OrderPaid>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, paid => paid.OrderId))
+            .ConfigureEvent<ReservationPaid>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:order-paid", partitions.Orders, m => m.OrderId))
             .ConfigureEvent<OrderEnded>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, ended => ended.OrderId))
             .ConfigureEvent<EmailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("email_stream", partitions.Orders, m => m.OrderId))
             .ConfigureEvent<ReservationOverdue>(e => (e.Partitions, e.PartitionKey) = (partitions.Products, overdue => overdue.Sku));

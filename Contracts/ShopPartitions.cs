@@ -20,9 +20,18 @@ public sealed class ShopPartitions(int count)
 
     /// <summary>Parses the value of <see cref="Setting"/>. Null or empty means one partition.</summary>
     /// <exception cref="InvalidOperationException">The value is not a number from 1 to <see cref="MaxCount"/>.</exception>
-    public static ShopPartitions Parse(string? setting) => string.IsNullOrWhiteSpace(setting) ? new(1)
-        : int.TryParse(setting, out var number) && number is >= 1 and <= MaxCount ? new(number)
-        : throw new InvalidOperationException($"{Setting} is '{setting}'; it must be a number from 1 to {MaxCount}.");
+    public static ShopPartitions Parse(string? setting)
+    {
+        if (string.IsNullOrWhiteSpace(setting))
+        {
+            return new ShopPartitions(1);
+        }
+        if (!int.TryParse(setting, out var number) || number is < 1 or > MaxCount)
+        {
+            throw new InvalidOperationException($"{Setting} is '{setting}'; it must be a number from 1 to {MaxCount}.");
+        }
+        return new ShopPartitions(number);
+    }
 
     /// <summary>Returns the name of the lock that protects a product's stock.</summary>
     public string StockLockOf(string sku) => Products.LockName("inventory_lock", sku);

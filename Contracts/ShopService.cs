@@ -9,20 +9,32 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
 {
     /// <summary>Gets the service that owns the products and their stock.</summary>
     public static ShopService Inventory { get; } = new("Inventory.Api", new RedisAccessRules()
-        .Records("product", "stock-change", "reserved-items", "unpaid-items", "product-sales").Locks("inventory_lock:")
-        .Handles("stock", "events:order-paid", "events:order-ended").Handles("sales", "events:order-paid")
-        .Publishes("events:reservation-overdue").Channels("product-changed").RateLimits());
+        .Records("product", "stock-change", "reserved-items", "unpaid-items", "abandoned-lines", "product-sales")
+        .Locks("inventory_lock:")
+        .Handles("stock", "events:order-paid", "events:order-ended")
+        .Handles("reminders", "events:reservation-overdue")
+        .Handles("sales", "events:items-sold")
+        .Channels("product-changed")
+        .RateLimits());
 
     /// <summary>Gets the service that owns the orders and serves the pages for customers and operators.</summary>
     public static ShopService Orders { get; } = new("Orders.Api", new RedisAccessRules()
-        .Records("order", "recipient", "simulated-payment").Jobs("delete-old-orders")
-        .InspectsLocks("inventory_lock:", "partition_lock:", "lock:").ListsKeys()
-        .Handles("payments", "events:order-placed", "events:payments").Handles("reservations", "events:reservation-overdue")
-        .Publishes("events:order-paid", "events:order-ended", "email_stream").Channels("order-changed").RateLimits().IdempotencyKeys());
+        .Records("order", "recipient", "simulated-payment")
+        .Jobs("delete-old-orders")
+        .InspectsLocks("inventory_lock:", "partition_lock:", "lock:")
+        .ListsKeys()
+        .Handles("payments", "events:order-placed", "events:payments")
+        .Handles("timeouts", "events:reservation-overdue", "events:payments")
+        .Publishes("events:order-paid", "events:order-ended", "events:items-sold", "email_stream")
+        .Channels("order-changed")
+        .RateLimits()
+        .IdempotencyKeys());
 
     /// <summary>Gets the service that sends the emails.</summary>
     public static ShopService Notifications { get; } = new("Notifications.Worker", new RedisAccessRules()
-        .Records("recipient", "notified-mailbox").Handles("mailers", "email_stream").Channels("order-changed"));
+        .Records("recipient", "notified-mailbox")
+        .Handles("mailers", "email_stream")
+        .Channels("order-changed"));
 
     /// <summary>Gets all services. To add one, add it here.</summary>
     public static IReadOnlyList<ShopService> All { get; } = [Inventory, Orders, Notifications];

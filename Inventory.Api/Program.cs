@@ -9,7 +9,9 @@ var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
 builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddLiveStreams();
 builder.Services.AddOptions<ReservationOptions>().BindConfiguration("Reservations").ValidateDataAnnotations().ValidateOnStart();
-builder.Services.AddSingleton<Stock>().AddSingleton<ProductFeed>();
+builder.Services.AddSingleton<Stock>();
+builder.Services.AddSingleton<AbandonedLineCounter>();
+builder.Services.AddSingleton<ProductFeed>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
 builder.AddRedisCoordination().AddShopContracts(partitions)
@@ -18,10 +20,14 @@ builder.AddRedisCoordination().AddShopContracts(partitions)
     .ConfigureRecord<ReservedItems>(record => record.Partitions = partitions.Products)
     .ConfigureRecord<UnpaidItems>(record => record.Partitions = partitions.Products)
     .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
-    .AddHandler<OrderPaid, Stock>("stock")
-    .AddHandler<OrderEnded, Stock>("stock")
-    .AddHandler<OrderPaid, SalesProjection>(SalesProjection.Group)
-    .AddChannelHandler<ProductChanged, ProductFeed>();
+    .ConfigureRecord<AbandonedLines>(record => record.Partitions = partitions.Products)
+    .ConfigureEvent<ItemsSold>(e => (e.Partitions, e.PartitionKey, e.RetentionPeriod) = (partitions.Products, sold => sold.Sku, TimeSpan.FromDays(400)))
+    .AddBatchHandler<OrderPaid, Settlement>("stock")
+    .AddHandler<ReservationPaid, Settlement>("stock")
+    .AddHandler<OrderEnded, Settlement>("stock")
+    // Reminders are repeated, so they would take much memory if they were kept.
+    .AddHandler<ReservationOverdue, Reminders>("reminders", group => group.DeleteHandled = true)
+    .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
 builder.AddRedisRateLimits();
 
 var app = builder.Build();
@@ -29,5 +35,7 @@ app.UseServiceDefaults();
 app.UseRateLimiter();
 app.MapApiReference();
 app.MapProducts();
+app.MapStock();
+app.MapSales();
 app.MapReservations();
 app.RunService();

@@ -18,17 +18,22 @@ internal sealed class MailHandler(
     public const string SourceName = "AspireRedis.Notifications";
 
     private static readonly ActivitySource s_source = new(SourceName);
+    private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
+
+    // The time for which an order's address is kept after its final email.
+    private static readonly TimeSpan s_addressRetentionPeriod = TimeSpan.FromDays(1);
 
     public async Task HandleAsync(EmailRequested message, EventContext context, CancellationToken cancellationToken)
     {
         var orderId = message.OrderId;
-        if (await store.GetAsync<Recipient>(orderId, cancellationToken) is not { Email: var address })
+        var recipient = await store.GetAsync<Recipient>(orderId, cancellationToken);
+        if (recipient is null)
         {
-            logger.LogWarning("The email about order {OrderId} was not sent, because the order has been deleted.", orderId);
+            logger.LogWarning("The email about order {OrderId} was not sent, because its address has been deleted.", orderId);
             return;
         }
-        using var mail = factory.Create(message, context, address);
-        if (message.IsAboutUnpaidOrder && !await ClaimMailboxAsync(address, orderId, cancellationToken))
+        using var mail = factory.Create(message, context, recipient.Email);
+        if (message.IsAboutUnpaidOrder && !await ClaimMailboxAsync(recipient.Email, orderId, cancellationToken))
         {
             logger.LogInformation("The email about order {OrderId} was not sent, because its address has just had a similar one.", orderId);
             return;
@@ -45,14 +50,7 @@ internal sealed class MailHandler(
         logger.LogInformation("Sent email {MessageId} about order {OrderId}.", mail.MessageId, orderId);
         try
         {
-            await store.TransactAsync(async tx =>
-            {
-                if (await tx.GetAsync<Recipient>(orderId) is { } recipient)
-                {
-                    tx.Set(orderId, recipient with { MailedAt = clock.GetUtcNow() });
-                    tx.Send(new OrderChanged(orderId));
-                }
-            }, new() { IsRepeatable = true }, cancellationToken);
+            await store.TransactAsync(tx => NoteMailedAsync(tx, message), s_repeatable, cancellationToken);
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
@@ -61,16 +59,37 @@ internal sealed class MailHandler(
         }
     }
 
-    private Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken token) => store.TransactAsync(async tx =>
+    private static string MailboxIdOf(string address)
     {
         // Many providers deliver 'j.doe+1@' and 'jdoe@' to the same mailbox.
-        var mailbox = address.Split('@')[0].Split('+')[0].Replace(".", "", StringComparison.Ordinal) + address[address.IndexOf('@')..];
-        var id = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(mailbox.ToUpperInvariant())));
-        if (await tx.GetAsync<NotifiedMailbox>(id) is { } earlier)
+        var parts = address.Split('@', 2);
+        var name = parts[0].Split('+')[0].Replace(".", "", StringComparison.Ordinal);
+        var mailbox = $"{name}@{parts[1]}".ToUpperInvariant();
+        return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(mailbox)));
+    }
+
+    private async Task NoteMailedAsync(IRedisTransaction tx, EmailRequested email)
+    {
+        var recipient = await tx.GetAsync<Recipient>(email.OrderId);
+        if (recipient is null)
+        {
+            return;
+        }
+        // An unpaid order may need another email, about a refund.
+        TimeSpan? timeToLive = email.IsAboutUnpaidOrder ? null : s_addressRetentionPeriod;
+        tx.Set(email.OrderId, recipient with { MailedAt = clock.GetUtcNow() }, timeToLive);
+        tx.Send(new OrderChanged(email.OrderId));
+    }
+
+    private Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken token) => store.TransactAsync(async tx =>
+    {
+        var id = MailboxIdOf(address);
+        var earlier = await tx.GetAsync<NotifiedMailbox>(id);
+        if (earlier is not null)
         {
             return earlier.OrderId == orderId;
         }
         tx.Set(id, new NotifiedMailbox(orderId), options.Value.UnpaidMailInterval);
         return true;
-    }, new() { IsRepeatable = true }, token);
+    }, s_repeatable, token);
 }

@@ -16,7 +16,8 @@ internal sealed class PickupFolder : IMailTransport
 
     public PickupFolder(IOptions<MailOptions> options, IHostEnvironment environment, ILogger<PickupFolder> logger)
     {
-        (_folder, _delay) = (Path.GetFullPath(options.Value.PickupFolder, environment.ContentRootPath), options.Value.PickupDelay);
+        _folder = Path.GetFullPath(options.Value.PickupFolder, environment.ContentRootPath);
+        _delay = options.Value.PickupDelay;
         logger.LogInformation("Emails are written to the folder {Folder}, because Mail:Smtp:Host is not configured.", _folder);
     }
 

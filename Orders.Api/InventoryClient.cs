@@ -7,6 +7,9 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Orders;
 
+/// <summary>Either a reservation, or the reason why Inventory.Api has refused it.</summary>
+internal sealed record ReservationAnswer(Reservation? Reservation, ProblemDetails? Refusal);
+
 /// <summary>Calls Inventory.Api. All requests can be repeated safely, and the HTTP client retries them.</summary>
 internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider clock) : IHealthCheck
 {
@@ -28,18 +31,19 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     }
 
     /// <summary>Reserves either all items or none.</summary>
-    /// <returns>The reservation, or the reason why Inventory.Api rejected the request.</returns>
-    public async Task<(Reservation? Reservation, ProblemDetails? Refusal)> ReserveAsync(string orderId, ReservationRequest request)
+    public async Task<ReservationAnswer> ReserveAsync(string orderId, ReservationRequest request)
     {
         // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
         using var body = new StringContent(JsonSerializer.Serialize(request, JsonSerializerOptions.Web), null, "application/json");
         using var response = await PutAsync(new Uri($"/reservations/{orderId}", UriKind.Relative), body);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
         {
-            return (null, await response.Content.ReadFromJsonAsync<ProblemDetails>());
+            var refusal = await response.Content.ReadFromJsonAsync<ProblemDetails>();
+            return new ReservationAnswer(Reservation: null, refusal);
         }
         response.EnsureSuccessStatusCode();
-        return (await response.Content.ReadFromJsonAsync<Reservation>(), null);
+        var reservation = await response.Content.ReadFromJsonAsync<Reservation>();
+        return new ReservationAnswer(reservation, Refusal: null);
     }
 
     /// <summary>Returns the first products.</summary>

@@ -1,7 +1,5 @@
 using System.Text.Json.Serialization;
 using AspireRedis.Contracts;
-using static System.FormattableString;
-using static AspireRedis.Orders.OrderStatus;
 
 namespace AspireRedis.Orders;
 
@@ -21,27 +19,29 @@ public enum OrderStatus
     /// <summary>The payment was declined, and the items return to stock.</summary>
     [JsonStringEnumMemberName("rejected")] Rejected,
 
-    /// <summary>The order was not paid in time, and the items return to stock.</summary>
+    /// <summary>The order was not paid in time or an operator has cancelled it, and the items return to stock.</summary>
     [JsonStringEnumMemberName("cancelled")] Cancelled,
 
     /// <summary>The payment arrived after the order had ended, and was refunded.</summary>
     [JsonStringEnumMemberName("refunded")] Refunded,
 }
 
-/// <summary>The payment gateway has authorized a payment (true), has declined it (false), or does not know yet (null).</summary>
-internal sealed record PaymentResult(string OrderId, bool? IsAuthorised = null);
-
-/// <summary>The time for an order's payment has passed.</summary>
-internal sealed record PaymentOverdue(string OrderId);
-
-/// <summary>A payment has arrived for an order that has ended.</summary>
-internal sealed record RefundRequested(string OrderId);
-
-/// <summary>The payment gateway has refunded a payment.</summary>
-internal sealed record PaymentRefunded;
+/// <summary>Specifies what has happened to an order.</summary>
+internal enum OrderTrigger
+{
+    PaymentPending,
+    PaymentAuthorised,
+    PaymentDeclined,
+    PaymentOverdue,
+    PaymentRefunded,
+    CancelledByOperator,
+}
 
 /// <summary>A status that an order has reached.</summary>
 internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
+
+/// <summary>An order after a trigger, and the events to publish.</summary>
+internal sealed record OrderChange(Order Order, params object[] Events);
 
 /// <summary>
 /// An order, and the state machine of its life. To add a property, add it here, to <see cref="OrderView"/> and to
@@ -54,45 +54,87 @@ internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
 /// </param>
 /// <param name="Lines">The ordered products.</param>
 /// <param name="Steps">The history of the order. The last step has the current status.</param>
-/// <param name="DeleteAt">The time at which the record is deleted; null while the order is open.</param>
-internal sealed record Order(
-    string OrderId, string? UserId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<OrderStep> Steps, DateTimeOffset? DeleteAt = null)
+internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<OrderStep> Steps)
 {
-    [JsonIgnore] public OrderStatus Status => Steps[^1].Status;
+    [JsonIgnore]
+    public OrderStatus Status => Steps[^1].Status;
 
-    [JsonIgnore] public bool IsOpen => Status is Placed or AwaitingPayment;
+    [JsonIgnore]
+    public DateTimeOffset PlacedAt => Steps[0].At;
 
-    [JsonIgnore] public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
+    [JsonIgnore]
+    public DateTimeOffset ChangedAt => Steps[^1].At;
+
+    [JsonIgnore]
+    public bool IsOpen => Status is OrderStatus.Placed or OrderStatus.AwaitingPayment;
+
+    [JsonIgnore]
+    public bool HasEndedUnpaid => Status is OrderStatus.Rejected or OrderStatus.Cancelled;
+
+    [JsonIgnore]
+    public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
 
     /// <summary>Returns the stand-in for an order that does not exist. Once it is stored, that order can no longer be placed.</summary>
-    public static Order Missing(string orderId, DateTimeOffset now) => new(orderId, null, [], [new(Cancelled, now)]);
+    public static Order Missing(string orderId, DateTimeOffset now)
+        => new(orderId, UserId: null, Lines: [], Steps: [new OrderStep(OrderStatus.Cancelled, now)]);
 
-    /// <summary>Returns the order after an event, and the events to publish. Events can arrive twice, late and in any order.</summary>
-    public (Order Next, object[] Events) On(object happened, DateTimeOffset now) => (Status, happened) switch
+    /// <summary>Returns the effect of a trigger. Triggers can arrive twice, late and in any order.</summary>
+    public OrderChange On(OrderTrigger trigger, DateTimeOffset now)
     {
-        (Placed, PaymentResult { IsAuthorised: null }) => (To(AwaitingPayment, now), []),
-        (Placed or AwaitingPayment, PaymentResult { IsAuthorised: true }) => (To(Confirmed, now),
-            [new OrderPaid(OrderId, Lines), Mail("is confirmed", "Thank you for your order.")]),
-        (Placed or AwaitingPayment, PaymentResult { IsAuthorised: false }) => (To(Rejected, now),
-            [Ended(), Mail("could not be paid", "Your payment was declined, so we cancelled your order. Nothing was charged.", true)]),
-        (AwaitingPayment, PaymentOverdue) => (To(Cancelled, now),
-            [Ended(), Mail("was cancelled", "Your payment did not arrive in time, so we cancelled your order.", true)]),
-        (Rejected or Cancelled, PaymentResult { IsAuthorised: true }) => (this, [new RefundRequested(OrderId)]),
-        (Rejected or Cancelled, PaymentRefunded) => (To(Refunded, now),
-            [Mail("was refunded", "Your payment arrived after we had cancelled your order, so we refunded it.")]),
-        (Rejected or Cancelled or Refunded, ReservationOverdue overdue) => (this, [new OrderEnded(OrderId, [overdue.Sku])]),
-        _ => (this, []),
+        if (IsOpen)
+        {
+            return WhileOpen(trigger, now);
+        }
+        if (HasEndedUnpaid && trigger == OrderTrigger.PaymentAuthorised)
+        {
+            return new OrderChange(this, new RefundRequested(OrderId));
+        }
+        if (HasEndedUnpaid && trigger == OrderTrigger.PaymentRefunded)
+        {
+            return new OrderChange(To(OrderStatus.Refunded, now), OrderEmails.Refunded(this));
+        }
+        return new OrderChange(this);
+    }
+
+    /// <summary>Returns the effect of a reminder that items are still reserved. An order that has ended repeats its outcome.</summary>
+    public OrderChange OnReminder(string sku, DateTimeOffset now)
+    {
+        if (IsOpen)
+        {
+            return WhileOpen(OrderTrigger.PaymentPending, now);
+        }
+        if (Status == OrderStatus.Confirmed)
+        {
+            return new OrderChange(this, new ReservationPaid(OrderId, sku));
+        }
+        return new OrderChange(this, new OrderEnded(OrderId, [sku]));
+    }
+
+    public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, PlacedAt);
+
+    private OrderChange WhileOpen(OrderTrigger trigger, DateTimeOffset now) => trigger switch
+    {
+        OrderTrigger.PaymentPending when Status == OrderStatus.Placed => new OrderChange(To(OrderStatus.AwaitingPayment, now)),
+        OrderTrigger.PaymentAuthorised => Confirm(now),
+        OrderTrigger.PaymentDeclined => End(OrderStatus.Rejected, OrderEmails.Declined(this), now),
+        OrderTrigger.PaymentOverdue => End(OrderStatus.Cancelled, OrderEmails.Overdue(this), now),
+        OrderTrigger.CancelledByOperator => End(OrderStatus.Cancelled, OrderEmails.Cancelled(this), now),
+        _ => new OrderChange(this),
     };
 
-    public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, Steps[0].At);
+    private OrderChange Confirm(DateTimeOffset now)
+    {
+        var paid = new OrderPaid(OrderId, Lines);
+        return new OrderChange(To(OrderStatus.Confirmed, now), paid, OrderEmails.Confirmed(this));
+    }
 
-    private Order To(OrderStatus status, DateTimeOffset now) => this with { Steps = [.. Steps, new(status, now)] };
+    private OrderChange End(OrderStatus status, EmailRequested email, DateTimeOffset now)
+    {
+        var skus = Lines.Select(line => line.Sku).ToList();
+        return new OrderChange(To(status, now), new OrderEnded(OrderId, skus), email);
+    }
 
-    private OrderEnded Ended() => new(OrderId, [.. Lines.Select(line => line.Sku)]);
-
-    private EmailRequested Mail(string outcome, string text, bool isUnpaid = false) => new(OrderId, $"Your order {OrderId} {outcome}",
-        Invariant($"{text}\n\n{string.Concat(Lines.Select(l => Invariant($"  {l.Quantity} x {l.Sku} at {l.UnitPrice:0.00}\n")))}\nTotal: {Total:0.00}\n"),
-        isUnpaid);
+    private Order To(OrderStatus status, DateTimeOffset now) => this with { Steps = [.. Steps, new OrderStep(status, now)] };
 }
 
 /// <summary>An order as it is returned to the customer.</summary>

@@ -24,7 +24,7 @@ internal sealed class OrderOptions
     [Range(typeof(TimeSpan), "00:00:00", "1.00:00:00")]
     public TimeSpan PaymentDelay { get; set; }
 
-    /// <summary>Gets or sets the time after which an unpaid order is cancelled. Default 15 min.</summary>
+    /// <summary>Gets or sets the time from placing an order until it is cancelled if it is still unpaid. Default 15 min.</summary>
     [Range(typeof(TimeSpan), "00:00:01", "1.00:00:00")]
     public TimeSpan PaymentTimeout { get; set; } = TimeSpan.FromMinutes(15);
 }

@@ -4,108 +4,135 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders;
 
-/// <summary>Stores orders. Each change is one transaction, together with its events, timers and indexes.</summary>
+/// <summary>Stores orders. Each change is one transaction, together with its events and its timer.</summary>
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
-    : ITransactionalHandler<PaymentResult>, ITransactionalHandler<ReservationOverdue>, IRecurringJob
 {
-    private const string ByDeletion = "by-deletion";
+    /// <summary>The index of the orders that were paid, by the time of their last step.</summary>
+    public const string Paid = "paid";
+
+    /// <summary>The index of the orders that have ended without a payment, by the time of their last step.</summary>
+    public const string Unpaid = "unpaid";
+
+    private const string OfCustomer = "of-customer";
+
+    // The state machine tolerates duplicates, so Redis need not remember which events have been applied.
+    private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
 
     /// <summary>Returns an order that a customer may see; otherwise, null.</summary>
     public async Task<Order?> FindAsync(string orderId, CancellationToken cancellationToken = default)
-        => Guid.TryParseExact(orderId, "N", out _) && await store.GetAsync<Order>(orderId, cancellationToken) is { UserId: not null } order
-            ? order : null;
+    {
+        if (!Guid.TryParseExact(orderId, "N", out _))
+        {
+            return null;
+        }
+        var order = await store.GetAsync<Order>(orderId, cancellationToken);
+        return order?.UserId is null ? null : order;
+    }
 
     /// <summary>Returns a page of a customer's orders, newest first.</summary>
     public Task<Page<KeyValuePair<string, Order>>> ListAsync(string userId, string? cursor, int limit, CancellationToken cancellationToken)
-        => store.ListAsync<Order>(OfCustomer(userId), cursor, limit, descending: true, cancellationToken);
+        => store.ListAsync<Order>($"{OfCustomer}/{userId}", cursor, limit, descending: true, cancellationToken);
 
     /// <summary>Stores a new order, and publishes its event.</summary>
     /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
     public static async Task<bool> TryPlaceAsync(IRedisTransaction tx, Order order, Recipient recipient)
     {
-        if (await tx.GetAsync<Order>(order.OrderId) is { } earlier)
+        var earlier = await tx.GetAsync<Order>(order.OrderId);
+        if (earlier is not null)
         {
             return earlier.UserId is not null;
         }
         tx.Set(order.OrderId, order);
         tx.Set(order.OrderId, recipient);
-        tx.AddToIndex<Order>(OfCustomer(order.UserId!), order.OrderId, order.Steps[0].At.ToUnixTimeMilliseconds());
-        tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total, order.Lines));
+        tx.AddToIndex<Order>($"{OfCustomer}/{order.UserId}", order.OrderId, order.PlacedAt.ToUnixTimeMilliseconds());
+        tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total));
         return true;
     }
 
-    /// <summary>Passes an event to an order's state machine, and commits the result. The state machine tolerates duplicates.</summary>
-    public Task ApplyAsync(string orderId, object happened, CancellationToken cancellationToken)
-        => store.TransactAsync(tx => ApplyAsync(tx, orderId, happened), new() { IsRepeatable = true }, cancellationToken);
+    /// <summary>Passes a trigger to an order's state machine, and commits the result.</summary>
+    /// <returns>The order afterwards.</returns>
+    public Task<Order> ApplyAsync(string orderId, OrderTrigger trigger, CancellationToken cancellationToken)
+        => store.TransactAsync(tx => ApplyAsync(tx, orderId, trigger), s_repeatable, cancellationToken);
 
-    /// <summary>Passes an event to an order's state machine, as a part of a transaction.</summary>
-    public async Task ApplyAsync(IRedisTransaction tx, string orderId, object happened)
+    /// <summary>Passes a trigger to an order's state machine, as a part of a transaction.</summary>
+    /// <returns>The order afterwards.</returns>
+    public Task<Order> ApplyAsync(IRedisTransaction tx, string orderId, OrderTrigger trigger)
+        => ChangeAsync(tx, orderId, (order, now) => order.On(trigger, now));
+
+    /// <summary>Passes a reminder about reserved items to an order's state machine, and commits the result.</summary>
+    public Task RemindAsync(string orderId, string sku, CancellationToken cancellationToken)
+        => store.TransactAsync(
+            tx => ChangeAsync(tx, orderId, (order, now) => order.OnReminder(sku, now)), s_repeatable, cancellationToken);
+
+    /// <summary>Deletes the personal data of an order. Its status remains, so that a late payment is still refunded.</summary>
+    public Task EraseAsync(string orderId, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
     {
-        var (stored, now) = (await tx.GetAsync<Order>(orderId), clock.GetUtcNow());
-        var (order, events) = (stored ?? Order.Missing(orderId, now)).On(happened, now);
-        // The event id becomes the Message-ID. A region failover can undo this step after the email was sent, so the repeated step must
-        // produce the same id.
-        Array.ForEach(events, e => tx.Publish(e, eventId: e is EmailRequested ? $"{orderId}-{order.Status}".ToLowerInvariant() : null));
-        if (order.Status == stored?.Status)
+        var order = await tx.GetAsync<Order>(orderId);
+        if (order is null)
         {
             return;
         }
-        if (order.IsOpen)
-        {
-            tx.Schedule(new PaymentOverdue(orderId), options.Value.PaymentTimeout, key: orderId);
-        }
-        else
-        {
-            var isPaid = order.Status is OrderStatus.Confirmed or OrderStatus.Refunded;
-            order = order with { DeleteAt = now + (isPaid ? options.Value.RetentionPeriod : OrderOptions.UnpaidRetentionPeriod) };
-            tx.AddToIndex<Order>(ByDeletion, orderId, order.DeleteAt.Value.ToUnixTimeMilliseconds());
-            tx.CancelScheduled<PaymentOverdue>(orderId);
-        }
-        tx.Set(orderId, order);
+        tx.Set(orderId, order with { UserId = null });
+        tx.Delete<Recipient>(orderId);
+        tx.RemoveFromIndex<Order>($"{OfCustomer}/{order.UserId}", orderId);
         tx.Send(new OrderChanged(orderId));
-    }
-
-    public Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context) => ApplyAsync(tx, message.OrderId, message);
-
-    public Task HandleAsync(ReservationOverdue message, IRedisTransaction tx, EventContext context)
-        => ApplyAsync(tx, message.OrderId, message);
-
-    /// <summary>
-    /// Deletes the personal data of an order that has ended. Its status remains, so that a late payment is still refunded.
-    /// </summary>
-    public Task EraseAsync(string orderId, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
-    {
-        if (await tx.GetAsync<Order>(orderId) is { } order)
-        {
-            Erase(tx, order);
-            tx.Set(orderId, order with { UserId = null });
-        }
     }, cancellationToken);
 
-    /// <summary>Deletes the orders whose retention period is over.</summary>
-    public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+    /// <summary>Deletes an order, unless its status has changed since it was read.</summary>
+    public Task DeleteAsync(Order order, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
     {
-        while ((await store.ListAsync<Order>(ByDeletion, cancellationToken: cancellationToken)).Items
-            .Where(item => item.Value.DeleteAt <= context.Occurrence).ToList() is { Count: > 0 } due)
+        var current = await tx.GetAsync<Order>(order.OrderId);
+        if (current?.Status != order.Status)
         {
-            await Task.WhenAll(due.Select(item => store.TransactAsync(async tx =>
-            {
-                if (await tx.GetAsync<Order>(item.Key) is { } order && order.DeleteAt <= context.Occurrence)
-                {
-                    Erase(tx, order);
-                    tx.Delete<Order>(item.Key);
-                    tx.RemoveFromIndex<Order>(ByDeletion, item.Key);
-                }
-            }, new() { IsRepeatable = true }, cancellationToken)));
+            return;
+        }
+        tx.Delete<Order>(order.OrderId);
+        tx.Delete<Recipient>(order.OrderId);
+        tx.RemoveFromIndex<Order>($"{OfCustomer}/{order.UserId}", order.OrderId);
+        tx.RemoveFromIndex<Order>(order.HasEndedUnpaid ? Unpaid : Paid, order.OrderId);
+    }, s_repeatable, cancellationToken);
+
+    private static void Publish(IRedisTransaction tx, OrderChange change)
+    {
+        // The event id becomes the Message-ID. A region failover can undo a step after its email was sent, so the repeated step must
+        // produce the same id.
+        var emailId = $"{change.Order.OrderId}-{change.Order.Status}".ToLowerInvariant();
+        foreach (var message in change.Events)
+        {
+            tx.Publish(message, eventId: message is EmailRequested ? emailId : null);
         }
     }
 
-    private static string OfCustomer(string? userId) => $"of-customer/{userId}";
-
-    private static void Erase(IRedisTransaction tx, Order order)
+    private async Task<Order> ChangeAsync(IRedisTransaction tx, string orderId, Func<Order, DateTimeOffset, OrderChange> decide)
     {
-        tx.Delete<Recipient>(order.OrderId);
-        tx.RemoveFromIndex<Order>(OfCustomer(order.UserId), order.OrderId);
-        tx.Send(new OrderChanged(order.OrderId));
+        var stored = await tx.GetAsync<Order>(orderId);
+        var now = clock.GetUtcNow();
+        var change = decide(stored ?? Order.Missing(orderId, now), now);
+        var order = change.Order;
+        Publish(tx, change);
+        if (order.Status != stored?.Status)
+        {
+            tx.Set(orderId, order);
+            tx.Send(new OrderChanged(orderId));
+            if (!order.IsOpen)
+            {
+                if (stored is { HasEndedUnpaid: true })
+                {
+                    tx.RemoveFromIndex<Order>(Unpaid, orderId);
+                }
+                tx.AddToIndex<Order>(order.HasEndedUnpaid ? Unpaid : Paid, orderId, order.ChangedAt.ToUnixTimeMilliseconds());
+            }
+        }
+
+        if (order.Status == OrderStatus.AwaitingPayment)
+        {
+            // Each reminder sets this timer again, so the order ends even if an earlier timer or its event was deleted.
+            tx.Schedule(new PaymentOverdue(orderId), order.PlacedAt + options.Value.PaymentTimeout, key: orderId);
+        }
+        else if (stored?.Status == OrderStatus.AwaitingPayment)
+        {
+            tx.CancelScheduled<PaymentOverdue>(orderId);
+        }
+        return order;
     }
 }

@@ -11,7 +11,10 @@ builder.AddServiceDefaults();
 builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddHttpForwarder().AddLiveStreams();
 builder.Services.AddOptions<OrderOptions>().BindConfiguration("Orders").ValidateDataAnnotations().ValidateOnStart();
 builder.Services.AddServiceClient(InventoryClient.Service);
-builder.Services.AddSingleton<InventoryClient>().AddSingleton<OrderStore>().AddSingleton<OrderFeed>().AddSingleton<SystemView>();
+builder.Services.AddSingleton<InventoryClient>();
+builder.Services.AddSingleton<OrderStore>();
+builder.Services.AddSingleton<OrderFeed>();
+builder.Services.AddSingleton<SystemView>();
 builder.Services.AddHealthChecks().AddCheck<InventoryClient>(InventoryClient.Service);
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
@@ -23,16 +26,17 @@ builder.AddRedisCoordination().AddShopContracts(partitions)
     .ConfigureEvent<PaymentResult>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
     .ConfigureEvent<PaymentOverdue>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
     .ConfigureEvent<RefundRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
-    // The sales figures can be rebuilt from these events.
-    .ConfigureEvent<OrderPaid>(e => e.RetentionPeriod = TimeSpan.FromDays(400))
-    // If the payment gateway is unavailable, this group retries for more than two days.
-    .AddHandler<OrderPlaced, PaymentHandler>("payments", group => (group.MaxDeliveries, group.MaxRetryDelay) = (10_000, TimeSpan.FromSeconds(30)))
-    .AddHandler<PaymentOverdue, PaymentHandler>("payments")
+    .AddHandler<OrderPlaced, PaymentHandler>("payments", group =>
+    {
+        // If the payment gateway is unavailable, this group retries for more than two days.
+        group.MaxDeliveries = 10_000;
+        group.MaxRetryDelay = TimeSpan.FromSeconds(30);
+    })
+    .AddHandler<PaymentResult, PaymentHandler>("payments")
     .AddHandler<RefundRequested, PaymentHandler>("payments")
-    .AddHandler<PaymentResult, OrderStore>("payments")
-    .AddHandler<ReservationOverdue, OrderStore>("reservations")
-    .AddChannelHandler<OrderChanged, OrderFeed>()
-    .AddRecurringJob<OrderStore>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
+    .AddHandler<ReservationOverdue, TimeoutHandler>("timeouts")
+    .AddHandler<PaymentOverdue, TimeoutHandler>("timeouts")
+    .AddRecurringJob<DeleteOldOrders>("delete-old-orders", "* * * * *", job => job.FreesMemory = true);
 builder.AddRedisRateLimits();
 
 var app = builder.Build();

@@ -72,8 +72,15 @@ internal sealed class AccessOptions
         {
             return null;
         }
-        return IsOneOf(OperatorKey, SecondOperatorKey) ? Permissions.Operator
-            : IsOneOf(ServiceKey, SecondServiceKey) ? Permissions.Service : IsOneOf(ViewerKey) ? Permissions.Viewer : null;
+        if (IsOneOf(OperatorKey, SecondOperatorKey))
+        {
+            return Permissions.Operator;
+        }
+        if (IsOneOf(ServiceKey, SecondServiceKey))
+        {
+            return Permissions.Service;
+        }
+        return IsOneOf(ViewerKey) ? Permissions.Viewer : null;
 
         // Compares in constant time, so that nobody can guess a key character by character.
         bool IsOneOf(params IEnumerable<string?> keys) => keys.Any(known => known is not null
@@ -208,8 +215,18 @@ public static class AccessControlExtensions
     /// every change, but other clients do not.
     /// </summary>
     private static bool IsFromThisSite(HttpRequest request)
-        => request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site ? site == "same-origin" || site == "none"
-            // Compares only the host, because a proxy may have terminated TLS.
-            : request.Headers.Origin is not { Count: > 0 } origin
-                || (Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value);
+    {
+        var site = request.Headers["Sec-Fetch-Site"];
+        if (site.Count > 0)
+        {
+            return site == "same-origin" || site == "none";
+        }
+        var origin = request.Headers.Origin;
+        if (origin.Count == 0)
+        {
+            return true;
+        }
+        // Compares only the host, because a proxy may have terminated TLS.
+        return Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value;
+    }
 }

@@ -48,9 +48,19 @@ internal sealed class AddressShares(int places)
     // Internet providers assign an entire IPv6 network with a 64-bit prefix to each customer, so all addresses in such a network count as
     // one.
     public static IPAddress NetworkOf(IPAddress address)
-        => address.IsIPv4MappedToIPv6 ? address.MapToIPv4()
-            : address.AddressFamily == AddressFamily.InterNetworkV6
-                ? new IPAddress([.. address.GetAddressBytes().AsSpan(0, 8), .. new byte[8]]) : address;
+    {
+        if (address.IsIPv4MappedToIPv6)
+        {
+            return address.MapToIPv4();
+        }
+        if (address.AddressFamily != AddressFamily.InterNetworkV6)
+        {
+            return address;
+        }
+        var bytes = address.GetAddressBytes();
+        bytes.AsSpan(8).Clear();
+        return new IPAddress(bytes);
+    }
 
     /// <summary>A slot that an address uses.</summary>
     internal sealed class Place(AddressShares shares, IPAddress network) : IDisposable

@@ -133,7 +133,8 @@ public sealed class SharedRead<T>(TimeSpan maxAge, Func<Task<T>> readAsync)
             {
                 // Starts outside the current trace, because the result is for all callers, not only for the first one.
                 using var suppressed = SuppressInstrumentationScope.Begin();
-                (_latest, _startedAt) = (readAsync(), Stopwatch.GetTimestamp());
+                _latest = readAsync();
+                _startedAt = Stopwatch.GetTimestamp();
             }
             return _latest.WaitAsync(cancellationToken);
         }

@@ -39,11 +39,7 @@ public static class ProblemDetailsDefaults
     {
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
-            StatusCodeSelector = exception => exception is BadHttpRequestException bad ? bad.StatusCode
-                : exception is DurabilityNotSupportedException { Durability: Durability.Region } ? StatusCodes.Status422UnprocessableEntity
-                : exception is ArgumentException { ParamName: "cursor" } ? StatusCodes.Status400BadRequest
-                : ExplainUnavailability(exception) is null ? StatusCodes.Status500InternalServerError
-                : StatusCodes.Status503ServiceUnavailable,
+            StatusCodeSelector = StatusOf,
             // Only status 500 indicates a bug, which needs a stack trace in the log.
             SuppressDiagnosticsCallback = context => context.HttpContext.Response.StatusCode != StatusCodes.Status500InternalServerError,
         });
@@ -84,9 +80,19 @@ public static class ProblemDetailsDefaults
         _ => null,
     };
 
+    private static int StatusOf(Exception exception) => exception switch
+    {
+        BadHttpRequestException bad => bad.StatusCode,
+        DurabilityNotSupportedException { Durability: Durability.Region } => StatusCodes.Status422UnprocessableEntity,
+        ArgumentException { ParamName: "cursor" } => StatusCodes.Status400BadRequest,
+        _ when ExplainUnavailability(exception) is not null => StatusCodes.Status503ServiceUnavailable,
+        _ => StatusCodes.Status500InternalServerError,
+    };
+
     private static void Customize(ProblemDetailsContext context)
     {
-        var (http, problem) = (context.HttpContext, context.ProblemDetails);
+        var http = context.HttpContext;
+        var problem = context.ProblemDetails;
         problem.Extensions["traceId"] = Activity.Current?.TraceId.ToString() ?? http.TraceIdentifier;
         problem.Detail ??= problem.Status switch
         {
@@ -106,11 +112,13 @@ public static class ProblemDetailsDefaults
             // A request that is under way during a switch of regions can fail in many ways. Its retry must go to the other region too.
             if ((context.Exception as RegionNotActiveException ?? context.Exception?.InnerException) is RegionNotActiveException refusal)
             {
-                (problem.Extensions["activeRegion"], problem.Extensions["epoch"]) = (refusal.ActiveRegion, refusal.Epoch);
+                problem.Extensions["activeRegion"] = refusal.ActiveRegion;
+                problem.Extensions["epoch"] = refusal.Epoch;
             }
             else if (http.RequestServices.GetService<RegionMonitor>()?.Current is { IsReached: true, IsActive: false } standby)
             {
-                (problem.Extensions["activeRegion"], problem.Extensions["epoch"]) = (standby.ActiveRegion, standby.Epoch);
+                problem.Extensions["activeRegion"] = standby.ActiveRegion;
+                problem.Extensions["epoch"] = standby.Epoch;
             }
             if (context.Exception is { } exception and not RegionNotActiveException)
             {
@@ -127,10 +135,23 @@ public static class ProblemDetailsDefaults
     }
 
     /// <summary>Describes the invalid part of the request, because the exception's message would contain internal type names.</summary>
-    private static string Explain(BadHttpRequestException exception) => exception.InnerException is JsonException json
-        ? $"The JSON body is not valid at {json.Path ?? "$"}."
-        : exception.Message.Contains("body", StringComparison.Ordinal) ? "A JSON body is required."
+    private static string Explain(BadHttpRequestException exception)
+    {
+        if (exception.InnerException is JsonException json)
+        {
+            return $"The JSON body is not valid at {json.Path ?? "$"}.";
+        }
+        if (exception.Message.Contains("body", StringComparison.Ordinal))
+        {
+            return "A JSON body is required.";
+        }
         // The message has the format: Failed to bind parameter "int limit" from "many".
-        : exception.Message.Split('"') is [_, var parameter, ..] ? $"The value of '{parameter.Split(' ')[^1]}' is not valid."
-        : "The request is not valid.";
+        var parts = exception.Message.Split('"');
+        if (parts.Length < 2)
+        {
+            return "The request is not valid.";
+        }
+        var parameter = parts[1].Split(' ')[^1];
+        return $"The value of '{parameter}' is not valid.";
+    }
 }

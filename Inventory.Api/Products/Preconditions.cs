@@ -9,20 +9,46 @@ namespace AspireRedis.Inventory.Products;
 internal static class Preconditions
 {
     public static ProblemHttpResult Failed => TypedResults.Problem(
-        "The product does not match If-Match or If-None-Match. Get it again for its current ETag.", statusCode: StatusCodes.Status412PreconditionFailed);
+        "The product does not match If-Match or If-None-Match. Get it again for its current ETag.",
+        statusCode: StatusCodes.Status412PreconditionFailed);
 
+    // The tag covers the number of sales. Otherwise, a sale and a delivery could restore an old tag.
     public static EntityTagHeaderValue TagOf(Product product)
-        => new($"\"{Convert.ToHexStringLower(SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(product)), 0, 12)}\"");
+    {
+        var hash = SHA256.HashData(JsonSerializer.SerializeToUtf8Bytes(product));
+        return new EntityTagHeaderValue($"\"{Convert.ToHexStringLower(hash, 0, 12)}\"");
+    }
 
     /// <summary>Returns whether a request may proceed. A change with a header that cannot be parsed may not.</summary>
-    public static bool Hold(HttpRequest request, Product? product)
-    {
-        var (ifMatch, ifNoneMatch) = (request.Headers.IfMatch, request.Headers.IfNoneMatch);
-        return (ifMatch.Count == 0 || (EntityTagHeaderValue.TryParseStrictList(ifMatch, out var wanted) && Matches(wanted, isStrong: true)))
-            && (EntityTagHeaderValue.TryParseStrictList(ifNoneMatch, out var unwanted) ? !Matches(unwanted, isStrong: false)
-                : ifNoneMatch.Count == 0 || HttpMethods.IsGet(request.Method));
+    public static bool Hold(HttpRequest request, Product? product) => IfMatchHolds(request, product) && IfNoneMatchHolds(request, product);
 
-        bool Matches(IList<EntityTagHeaderValue> tags, bool isStrong)
-            => product is not null && tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(TagOf(product), isStrong));
+    public static bool IfMatchHolds(HttpRequest request, Product? product)
+    {
+        var header = request.Headers.IfMatch;
+        if (header.Count == 0)
+        {
+            return true;
+        }
+        return EntityTagHeaderValue.TryParseStrictList(header, out var tags) && Matches(tags, product, isStrong: true);
+    }
+
+    public static bool IfNoneMatchHolds(HttpRequest request, Product? product)
+    {
+        var header = request.Headers.IfNoneMatch;
+        if (EntityTagHeaderValue.TryParseStrictList(header, out var tags))
+        {
+            return !Matches(tags, product, isStrong: false);
+        }
+        return header.Count == 0 || HttpMethods.IsGet(request.Method);
+    }
+
+    private static bool Matches(IList<EntityTagHeaderValue> tags, Product? product, bool isStrong)
+    {
+        if (product is null || product.IsWithdrawn)
+        {
+            return false;
+        }
+        var current = TagOf(product);
+        return tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(current, isStrong));
     }
 }

@@ -1,4 +1,5 @@
 using System.ComponentModel.DataAnnotations;
+using System.Text.Json.Serialization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 
@@ -23,22 +24,36 @@ public sealed record StockRequest(
      Range(0, 1_000_000, ErrorMessage = "quantity must be a whole number from 0 to 1000000.")]
     int? Quantity);
 
-/// <summary>Represents a product.</summary>
+/// <summary>A product as it is stored. The id is the SKU.</summary>
 /// <param name="Sku">The stock keeping unit.</param>
 /// <param name="Name">The display name.</param>
 /// <param name="Price">The price of one item.</param>
 /// <param name="OnHand">The number of items in the warehouse, including reserved ones.</param>
 /// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
-public sealed record Product(string Sku, string Name, decimal Price, long OnHand, long Reserved)
+/// <param name="LastSale">The number of the product's latest <see cref="Sales.ItemsSold"/> event.</param>
+/// <param name="IsWithdrawn">true if the product is no longer offered. It stays stored, because its open orders can still be paid.</param>
+internal sealed record Product(
+    string Sku, string Name, decimal Price, long OnHand = 0, long Reserved = 0, long LastSale = 0, bool IsWithdrawn = false)
 {
-    /// <summary>Gets the number of items that can currently be sold.</summary>
+    [JsonIgnore]
     public long Available => Math.Max(0, OnHand - Reserved);
+
+    public ProductView ToView() => new(Sku, Name, Price, OnHand, Reserved, Available);
 }
+
+/// <summary>A product as it is returned to callers.</summary>
+/// <param name="Sku">The stock keeping unit.</param>
+/// <param name="Name">The display name.</param>
+/// <param name="Price">The price of one item.</param>
+/// <param name="OnHand">The number of items in the warehouse, including reserved ones.</param>
+/// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
+/// <param name="Available">The number of items that can currently be sold.</param>
+public sealed record ProductView(string Sku, string Name, decimal Price, long OnHand, long Reserved, long Available);
 
 /// <summary>A page of products, ordered by SKU.</summary>
 /// <param name="Products">The products.</param>
 /// <param name="Next">The cursor for the next page, or null if this is the last page.</param>
-internal sealed record ProductPage(IReadOnlyList<Product> Products, string? Next);
+internal sealed record ProductPage(IReadOnlyList<ProductView> Products, string? Next);
 
 /// <summary>A delivery or a stock count that has been recorded. The id is <c>SKU/KIND/ID</c>.</summary>
 internal sealed record StockChange(int Quantity);
@@ -48,7 +63,7 @@ internal sealed record ProductChanged(string Sku);
 
 internal static class ProductExtensions
 {
-    /// <summary>The index of all products. All scores are equal, so it is ordered by SKU.</summary>
+    /// <summary>The index of the products that are offered. All scores are equal, so it is ordered by SKU.</summary>
     public const string BySku = "by-sku";
 
     /// <summary>Stores a product, and announces the change to the browsers.</summary>

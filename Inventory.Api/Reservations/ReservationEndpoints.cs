@@ -22,24 +22,53 @@ internal static class ReservationEndpoints
         {
             return ProblemDetailsDefaults.InvalidInput("lines", "lines must not contain the same sku twice.");
         }
-        var found = await stock.ReserveAsync(orderId, request, cancellationToken);
-        var offers = request.Lines.Join(found, line => line, offer => offer.Line, (_, offer) => offer).ToList();
-        return offers.Find(offer => offer.Refusal is not null) switch
+        var unordered = await stock.ReserveAsync(orderId, request, cancellationToken);
+        var offers = request.Lines.SelectMany(line => unordered.Where(offer => offer.Line == line)).ToList();
+        var refused = offers.Find(offer => offer.IsRefused);
+        if (refused is not null)
         {
-            null => TypedResults.Ok(
-                new Reservation(orderId, offers.ConvertAll(o => new OrderedLine(o.Line.Sku, o.Line.Quantity, o.UnitPrice)))),
-            { Refusal: Refusal.UnknownSku, Line.Sku: var sku } => ProductEndpoints.UnknownSku(sku),
-            { Refusal: Refusal.OutOfStock, Line.Sku: var sku }
-                => Refuse(ProblemTypes.OutOfStock, "Out of stock", $"Not enough of '{sku}' is in stock for this order."),
-            { Refusal: Refusal.TooManyUnpaidItems, Line.Sku: var sku } => Refuse(ProblemTypes.TooManyUnpaidItems, "Too many unpaid items",
+            return Explain(refused, offers);
+        }
+        var lines = offers.ConvertAll(offer => new OrderedLine(offer.Line.Sku, offer.Line.Quantity, offer.UnitPrice));
+        return TypedResults.Ok(new Reservation(orderId, lines));
+    }
+
+    private static ProblemHttpResult Explain(Offer refused, List<Offer> offers)
+    {
+        var sku = refused.Line.Sku;
+        return refused.Refusal switch
+        {
+            Refusal.UnknownSku => ProductEndpoints.UnknownSku(sku),
+            Refusal.PriceChanged => PriceChanged(refused, offers),
+            Refusal.OutOfStock => Conflict(
+                ProblemTypes.OutOfStock,
+                "Out of stock",
+                $"Not enough of '{sku}' is in stock for this order."),
+            Refusal.TooManyUnpaidItems => Conflict(
+                ProblemTypes.TooManyUnpaidItems,
+                "Too many unpaid items",
                 $"You may not reserve so many items of '{sku}' at once. Order fewer. The items of your unpaid orders count too."),
-            { Refusal: Refusal.PriceChanged } offer => Refuse(ProblemTypes.PriceChanged, "Price changed",
-                string.Create(CultureInfo.InvariantCulture, $"The price of '{offer.Line.Sku}' is now {offer.UnitPrice:0.00}."),
-                new() { ["prices"] = offers.Where(o => o.Refusal == Refusal.PriceChanged).ToDictionary(o => o.Line.Sku, o => o.UnitPrice) }),
-            _ => Refuse(ProblemTypes.ReservationDiffers, "Reservation differs", "This order already has a reservation for other quantities."),
+            Refusal.TooManyUnpaidOrders => Conflict(
+                ProblemTypes.TooManyUnpaidOrders,
+                "Too many unpaid orders",
+                "Too many of your orders were not paid today. Try again tomorrow."),
+            _ => Conflict(
+                ProblemTypes.ReservationDiffers,
+                "Reservation differs",
+                "This order already has a reservation for other quantities."),
         };
     }
 
-    private static ProblemHttpResult Refuse(string type, string title, string detail, Dictionary<string, object?>? more = null)
-        => TypedResults.Problem(detail, statusCode: StatusCodes.Status409Conflict, title: title, type: type, extensions: more);
+    private static ProblemHttpResult PriceChanged(Offer first, List<Offer> offers)
+    {
+        var detail = string.Create(CultureInfo.InvariantCulture, $"The price of '{first.Line.Sku}' is now {first.UnitPrice:0.00}.");
+        var problem = Conflict(ProblemTypes.PriceChanged, "Price changed", detail);
+        problem.ProblemDetails.Extensions["prices"] = offers
+            .Where(offer => offer.Refusal == Refusal.PriceChanged)
+            .ToDictionary(offer => offer.Line.Sku, offer => offer.UnitPrice);
+        return problem;
+    }
+
+    private static ProblemHttpResult Conflict(string type, string title, string detail)
+        => TypedResults.Problem(detail, statusCode: StatusCodes.Status409Conflict, title: title, type: type);
 }

@@ -5,113 +5,150 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Inventory.Reservations;
 
-/// <summary>The items of one product that are reserved for one order. The id is <c>SKU/ORDER</c>.</summary>
-internal sealed record ReservedItems(int Quantity, decimal UnitPrice, string Holder, bool IsSold = false);
-
-/// <summary>The number of items of one product that a holder has reserved but not paid. The id is <c>SKU/HOLDER</c>.</summary>
-internal sealed record UnpaidItems(long Quantity);
-
 /// <summary>The reasons why a line of an order cannot be reserved.</summary>
-internal enum Refusal { UnknownSku, Differs, PriceChanged, OutOfStock, TooManyUnpaidItems }
+internal enum Refusal
+{
+    UnknownSku,
+    Differs,
+    PriceChanged,
+    OutOfStock,
+    TooManyUnpaidItems,
+    TooManyUnpaidOrders,
+}
 
 /// <summary>The outcome for one line, and the price of one item.</summary>
-internal sealed record Offer(ReservationLine Line, decimal UnitPrice, Refusal? Refusal = null);
+internal sealed record Offer(ReservationLine Line, decimal UnitPrice, Refusal? Refusal = null)
+{
+    public bool IsRefused => Refusal is not null;
+}
 
 /// <summary>
-/// Reserves items for orders. They stay reserved until an event says that the order was paid or has ended. Every change names the
-/// product's lock, so no buyer overtakes one that is waiting.
+/// Reserves items for orders, until <see cref="Settlement"/> sells or returns them. Every change names the product's lock, so no buyer
+/// overtakes one that is waiting.
 /// </summary>
-internal sealed class Stock(IRedisStore store, ILeaseProvider leases, ShopPartitions partitions, IOptions<ReservationOptions> options)
-    : IEventHandler<OrderPaid>, IEventHandler<OrderEnded>
+internal sealed class Stock(
+    IRedisStore store,
+    ILeaseProvider leases,
+    ShopPartitions partitions,
+    AbandonedLineCounter abandoned,
+    IOptions<ReservationOptions> options)
 {
-    // Longer than a client may repeat its order. Otherwise, a repetition could reserve the items of a paid order again.
-    private static readonly TimeSpan s_soldPeriod = TimeSpan.FromDays(2);
-
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
     public async Task<Offer[]> ReserveAsync(string orderId, ReservationRequest request, CancellationToken cancellationToken)
     {
-        var groups = request.Lines.GroupBy(line => partitions.Products.NumberOf(line.Sku)).ToList();
-        string[] locks = [.. request.Lines.Select(line => partitions.StockLockOf(line.Sku))];
+        var lines = request.Lines;
+        if (lines.Count > 1)
+        {
+            // A lock keeps its fencing token for a day, so a stranger must not make the service lock invented products.
+            var products = await Task.WhenAll(lines.Select(line => store.GetAsync<Product>(line.Sku, cancellationToken)));
+            var unknown = Array.IndexOf(products, null);
+            if (unknown >= 0)
+            {
+                return [new Offer(lines[unknown], UnitPrice: 0, Refusal.UnknownSku)];
+            }
+        }
+
+        // This read is awaited later, so that it shares a round trip with the others.
+        var isBlocked = abandoned.HasReachedLimitAsync(request.Holder, cancellationToken);
+        var buyer = new Buyer(orderId, request.Holder, isBlocked);
+        var locks = lines.Select(line => partitions.StockLockOf(line.Sku)).ToList();
+        var groups = lines.GroupBy(line => partitions.Products.NumberOf(line.Sku)).ToList();
         if (groups.Count == 1)
         {
-            return await store.TransactAsync(tx => ReserveAsync(tx, orderId, request.Holder, request.Lines, isDryRun: false),
-                new() { Locks = locks }, cancellationToken);
+            return await store.TransactAsync(tx => ReserveAsync(tx, buyer, lines, isDryRun: false), new() { Locks = locks }, cancellationToken);
         }
+
         // A transaction cannot span partitions, so check the stock in each partition before reserving anything.
         // If this process dies halfway, the timers free the items.
         await using var held = await leases.AcquireAsync(locks, cancellationToken: cancellationToken);
         var offers = await InEachPartitionAsync(isDryRun: true);
-        return Array.Exists(offers, offer => offer.Refusal is not null) ? offers : await InEachPartitionAsync(isDryRun: false);
-
-        async Task<Offer[]> InEachPartitionAsync(bool isDryRun) => [.. (await Task.WhenAll(groups.Select(lines => store.TransactAsync(
-            tx => ReserveAsync(tx, orderId, request.Holder, lines, isDryRun),
-            new() { Leases = [.. lines.Select(line => held[partitions.StockLockOf(line.Sku)])] })))).SelectMany(some => some)];
-    }
-
-    public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
-        => Task.WhenAll(message.Lines.Select(line => EndAsync(message.OrderId, line.Sku, isSold: true, cancellationToken)));
-
-    public Task HandleAsync(OrderEnded message, EventContext context, CancellationToken cancellationToken)
-        => Task.WhenAll(message.Skus.Select(sku => EndAsync(message.OrderId, sku, isSold: false, cancellationToken)));
-
-    private async Task<Offer[]> ReserveAsync(
-        IRedisTransaction tx, string orderId, string holder, IEnumerable<ReservationLine> lines, bool isDryRun)
-    {
-        var found = await Task.WhenAll(lines.Select(async line =>
-        {
-            var (product, earlier, unpaid) = (tx.GetAsync<Product>(line.Sku), tx.GetAsync<ReservedItems>($"{line.Sku}/{orderId}"),
-                tx.GetAsync<UnpaidItems>($"{line.Sku}/{holder}"));
-            return (Line: line, Product: await product, Earlier: await earlier, Unpaid: (await unpaid)?.Quantity ?? 0);
-        }));
-        var offers = Array.ConvertAll(found, some => OfferFor(some.Line, some.Product, some.Earlier, some.Unpaid));
-        if (isDryRun || Array.Exists(offers, offer => offer.Refusal is not null))
+        if (offers.Any(offer => offer.IsRefused))
         {
             return offers;
         }
-        foreach (var ((sku, quantity, _), product, _, unpaid) in found.Where(some => some.Earlier is null))
+        return await InEachPartitionAsync(isDryRun: false);
+
+        async Task<Offer[]> InEachPartitionAsync(bool isDryRun)
         {
-            tx.Save(product! with { Reserved = product.Reserved + quantity });
-            tx.Set($"{sku}/{orderId}", new ReservedItems(quantity, product.Price, holder));
-            tx.Set($"{sku}/{holder}", new UnpaidItems(unpaid + quantity));
-            tx.Schedule(new ReservationOverdue(orderId, sku), options.Value.UnplacedOrderTimeout, key: $"{sku}/{orderId}");
+            var results = await Task.WhenAll(groups.Select(group =>
+            {
+                var groupLeases = group.Select(line => held[partitions.StockLockOf(line.Sku)]).ToList();
+                return store.TransactAsync(tx => ReserveAsync(tx, buyer, group, isDryRun), new() { Leases = groupLeases });
+            }));
+            return [.. results.SelectMany(result => result)];
+        }
+    }
+
+    private static async Task<LineState> ReadAsync(IRedisTransaction tx, Buyer buyer, ReservationLine line)
+    {
+        var product = tx.GetAsync<Product>(line.Sku);
+        var earlier = tx.GetAsync<ReservedItems>(ReservedItems.IdOf(line.Sku, buyer.OrderId));
+        var unpaid = tx.GetAsync<UnpaidItems>(UnpaidItems.IdOf(line.Sku, buyer.Holder));
+        return new LineState(line, await product, await earlier, await unpaid ?? new UnpaidItems(0));
+    }
+
+    private async Task<Offer[]> ReserveAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines, bool isDryRun)
+    {
+        var states = await Task.WhenAll(lines.Select(line => ReadAsync(tx, buyer, line)));
+        var isBlocked = await buyer.IsBlocked;
+        var offers = Array.ConvertAll(states, state => OfferFor(state, isBlocked));
+        if (isDryRun || offers.Any(offer => offer.IsRefused))
+        {
+            return offers;
+        }
+        foreach (var state in states.Where(state => state.Earlier is null))
+        {
+            Reserve(tx, buyer, state);
         }
         return offers;
     }
 
-    private Offer OfferFor(ReservationLine line, Product? product, ReservedItems? earlier, long unpaid)
-        => product is null ? new(line, 0, Refusal.UnknownSku)
-        : earlier is not null ? new(line, earlier.UnitPrice, earlier.Quantity == line.Quantity ? null : Refusal.Differs)
-        : new(line, product.Price, (line.ExpectedPrice ?? product.Price) != product.Price ? Refusal.PriceChanged
-            : line.Quantity > product.Available ? Refusal.OutOfStock
-            : unpaid + line.Quantity > Math.Max(options.Value.AlwaysAllowedItems, product.OnHand * options.Value.MaxUnpaidShare)
-                ? Refusal.TooManyUnpaidItems : null);
-
-    /// <summary>Sells or frees the items of a line. A repetition finds no open reservation, and changes nothing.</summary>
-    private Task EndAsync(string orderId, string sku, bool isSold, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
+    private void Reserve(IRedisTransaction tx, Buyer buyer, LineState state)
     {
-        var id = $"{sku}/{orderId}";
-        if (await tx.GetAsync<ReservedItems>(id) is not { IsSold: false } items)
+        var product = state.Product!;
+        var quantity = state.Line.Quantity;
+        var id = ReservedItems.IdOf(product.Sku, buyer.OrderId);
+        tx.Save(product with { Reserved = product.Reserved + quantity });
+        tx.Set(id, new ReservedItems(quantity, product.Price, buyer.Holder));
+        tx.Set(UnpaidItems.IdOf(product.Sku, buyer.Holder), new UnpaidItems(state.Unpaid.Quantity + quantity));
+        tx.Schedule(new ReservationOverdue(buyer.OrderId, product.Sku), options.Value.UnplacedOrderTimeout, key: id);
+    }
+
+    private Offer OfferFor(LineState state, bool isBlocked)
+    {
+        var line = state.Line;
+        if (state.Earlier is { } earlier)
         {
-            return;
+            var differs = earlier.Quantity != line.Quantity;
+            return new Offer(line, earlier.UnitPrice, differs ? Refusal.Differs : null);
         }
-        var product = (await tx.GetAsync<Product>(sku))!;
-        tx.Save(product with { Reserved = product.Reserved - items.Quantity, OnHand = product.OnHand - (isSold ? items.Quantity : 0) });
-        tx.CancelScheduled<ReservationOverdue>(id);
-        if (isSold)
+        var product = state.Product;
+        if (product is null || product.IsWithdrawn)
         {
-            tx.Set(id, items with { IsSold = true }, s_soldPeriod);
+            return new Offer(line, UnitPrice: 0, Refusal.UnknownSku);
         }
-        else
+        if (isBlocked)
         {
-            tx.Delete<ReservedItems>(id);
+            return new Offer(line, product.Price, Refusal.TooManyUnpaidOrders);
         }
-        if ((await tx.GetAsync<UnpaidItems>($"{sku}/{items.Holder}"))?.Quantity - items.Quantity is > 0 and var left)
+        if (line.ExpectedPrice is not null && line.ExpectedPrice != product.Price)
         {
-            tx.Set($"{sku}/{items.Holder}", new UnpaidItems(left));
+            return new Offer(line, product.Price, Refusal.PriceChanged);
         }
-        else
+        if (line.Quantity > product.Available)
         {
-            tx.Delete<UnpaidItems>($"{sku}/{items.Holder}");
+            return new Offer(line, product.Price, Refusal.OutOfStock);
         }
-    }, new() { Locks = [partitions.StockLockOf(sku)], IsRepeatable = true }, cancellationToken);
+        var maxUnpaid = Math.Max(options.Value.AlwaysAllowedItems, product.OnHand * options.Value.MaxUnpaidShare);
+        if (state.Unpaid.Quantity + line.Quantity > maxUnpaid)
+        {
+            return new Offer(line, product.Price, Refusal.TooManyUnpaidItems);
+        }
+        return new Offer(line, product.Price);
+    }
+
+    private sealed record Buyer(string OrderId, string Holder, Task<bool> IsBlocked);
+
+    /// <summary>A line, and the records that decide on it.</summary>
+    private sealed record LineState(ReservationLine Line, Product? Product, ReservedItems? Earlier, UnpaidItems Unpaid);
 }

@@ -1,39 +1,71 @@
-using AspireRedis.Contracts;
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace AspireRedis.Inventory.Sales;
 
-/// <summary>The number of items of a product that were sold. The id is the SKU. The epoch increases with each rebuild.</summary>
-internal sealed record ProductSales(string Sku, long UnitsSold, long Epoch = 0);
+/// <summary>Items of a product were sold, to one or more orders. Each product numbers its events, starting at 1.</summary>
+internal sealed record ItemsSold(string Sku, long Number, long Quantity);
 
-/// <summary>Counts the sold items of each product. The products may be in different partitions, so each has a named write.</summary>
-internal sealed class SalesProjection : IEventHandler<OrderPaid>
+/// <summary>The sales figures of a product. The id is the SKU.</summary>
+/// <param name="Epoch">The number of rebuilds.</param>
+/// <param name="UnitsSold">The number of sold items.</param>
+/// <param name="LastNumber">The highest number of an event that has been counted.</param>
+/// <param name="Missing">The lower numbers whose events have yet to arrive.</param>
+internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber, IReadOnlyList<long> Missing)
+{
+    public static ProductSales None(long epoch) => new(epoch, UnitsSold: 0, LastNumber: 0, Missing: []);
+
+    /// <summary>Counts an event, unless it has been counted before. Events can arrive twice and in any order.</summary>
+    public ProductSales Add(ItemsSold sold)
+    {
+        if (sold.Number <= LastNumber && !Missing.Contains(sold.Number))
+        {
+            return this;
+        }
+        var missing = Missing.ToList();
+        missing.Remove(sold.Number);
+        for (var number = LastNumber + 1; number < sold.Number; number++)
+        {
+            missing.Add(number);
+        }
+        return new ProductSales(Epoch, UnitsSold + sold.Quantity, Math.Max(LastNumber, sold.Number), missing);
+    }
+}
+
+/// <summary>
+/// Counts the sold items of each product. The figures themselves show which events they contain. A rebuild of the whole history therefore
+/// needs no memory for each event, as final commits would.
+/// </summary>
+internal sealed class SalesProjection(IRedisStore store) : IBatchHandler<ItemsSold>
 {
     public const string Group = "sales";
 
-    public static async Task<Results<Accepted, ProblemHttpResult>> RebuildAsync(IConsumerGroups groups, CancellationToken cancellationToken)
+    public Task HandleAsync(EventBatch<ItemsSold> batch, CancellationToken cancellationToken)
     {
-        try
-        {
-            await groups.RestartAsync("events:order-paid", Group, StartPosition.Beginning, cancellationToken);
-            return TypedResults.Accepted((string?)null);
-        }
-        catch (InvalidOperationException e)
-        {
-            return TypedResults.Problem(e.Message, statusCode: StatusCodes.Status409Conflict, title: "Cannot rebuild", type: ProblemTypes.HistoryIncomplete);
-        }
+        var epoch = batch.Events[0].Context.Epoch;
+        var byProduct = batch.Events.Select(sold => sold.Message).GroupBy(sold => sold.Sku).ToList();
+        return store.TransactAsync(
+            tx => Task.WhenAll(byProduct.Select(events => CountAsync(tx, events, epoch))),
+            new() { IsRepeatable = true },
+            cancellationToken);
     }
 
-    public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
-        => Task.WhenAll(message.Lines.Select(line => context.OnceAsync($"count/{line.Sku}", async tx =>
+    private static async Task CountAsync(IRedisTransaction tx, IGrouping<string, ItemsSold> events, long epoch)
+    {
+        var sku = events.Key;
+        var sales = await tx.GetAsync<ProductSales>(sku);
+        if (sales?.Epoch > epoch)
         {
-            var sales = await tx.GetAsync<ProductSales>(line.Sku) ?? new(line.Sku, 0);
-            // A handler that started before a rebuild may finish late. Skip its update, because the rebuild replays the same event.
-            if (context.Epoch >= sales.Epoch)
-            {
-                var counted = context.Epoch == sales.Epoch ? sales.UnitsSold : 0;
-                tx.Set(line.Sku, new ProductSales(line.Sku, counted + line.Quantity, context.Epoch));
-            }
-        }, cancellationToken)));
+            // This handler started before a rebuild, which replays the same events.
+            return;
+        }
+        if (sales?.Epoch != epoch)
+        {
+            sales = ProductSales.None(epoch);
+        }
+        foreach (var sold in events)
+        {
+            sales = sales.Add(sold);
+        }
+        tx.Set(sku, sales);
+    }
 }

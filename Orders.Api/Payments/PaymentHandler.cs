@@ -4,48 +4,38 @@ using AspireRedis.Coordination;
 namespace AspireRedis.Orders.Payments;
 
 /// <summary>Calls the payment gateway, and passes its answers to the order. <see cref="Order.On"/> decides what they mean.</summary>
-internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway, ILogger<PaymentHandler> logger)
-    : IEventHandler<OrderPlaced>, IEventHandler<PaymentOverdue>, IEventHandler<RefundRequested>
+internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
+    : IEventHandler<OrderPlaced>, ITransactionalHandler<PaymentResult>, IEventHandler<RefundRequested>
 {
+    public static OrderTrigger TriggerOf(bool? isAuthorised) => isAuthorised switch
+    {
+        true => OrderTrigger.PaymentAuthorised,
+        false => OrderTrigger.PaymentDeclined,
+        null => OrderTrigger.PaymentPending,
+    };
+
     public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
     {
-        var orderId = message.OrderId;
+        var order = await orders.FindAsync(message.OrderId, cancellationToken);
         bool? isAuthorised;
-        try
+        if (order is { IsOpen: true })
         {
-            isAuthorised = await gateway.AuthoriseAsync(orderId, message.TotalCost, cancellationToken);
+            isAuthorised = await gateway.AuthoriseAsync(order.OrderId, order.Total, cancellationToken);
         }
-        catch
+        else
         {
-            // The event is retried. Until then, the order awaits its payment, so that it ends in time.
-            await orders.ApplyAsync(orderId, new PaymentResult(orderId), cancellationToken);
-            throw;
+            // An order that has ended must not be charged. But an earlier attempt may have charged it, which needs a refund.
+            isAuthorised = await gateway.GetResultAsync(message.OrderId, cancellationToken);
         }
-        await context.CommitAsync(tx => orders.ApplyAsync(tx, orderId, new PaymentResult(orderId, isAuthorised)), cancellationToken);
+        await orders.ApplyAsync(message.OrderId, TriggerOf(isAuthorised), cancellationToken);
     }
 
-    public async Task HandleAsync(PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
-    {
-        // The customer may have paid in time although the report has not arrived, for example because this service was down.
-        bool? isAuthorised = null;
-        if (await orders.FindAsync(message.OrderId, cancellationToken) is { IsOpen: true } order)
-        {
-            try
-            {
-                isAuthorised = await gateway.AuthoriseAsync(order.OrderId, order.Total, cancellationToken);
-            }
-            catch (Exception e) when (!cancellationToken.IsCancellationRequested)
-            {
-                logger.LogWarning("Order {OrderId} is cancelled, because the gateway did not answer: {Reason}", order.OrderId, e.Message);
-            }
-        }
-        object happened = isAuthorised is null ? message : new PaymentResult(message.OrderId, isAuthorised);
-        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, happened), cancellationToken);
-    }
+    public Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
+        => orders.ApplyAsync(tx, message.OrderId, TriggerOf(message.IsAuthorised));
 
     public async Task HandleAsync(RefundRequested message, EventContext context, CancellationToken cancellationToken)
     {
         await gateway.RefundAsync(message.OrderId, cancellationToken);
-        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, new PaymentRefunded()), cancellationToken);
+        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, OrderTrigger.PaymentRefunded), cancellationToken);
     }
 }

@@ -3,26 +3,40 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Orders.Payments;
 
-/// <summary>The time at which the simulated provider knows the result of a pending payment.</summary>
-internal sealed record SimulatedPayment(DateTimeOffset DueAt);
+/// <summary>A pending payment, and the time at which the simulated provider knows its result.</summary>
+internal sealed record SimulatedPayment(bool IsAuthorised, DateTimeOffset DueAt);
 
 /// <summary>Authorizes payments up to <see cref="OrderOptions.DeclineAbove"/>, after <see cref="OrderOptions.PaymentDelay"/>.</summary>
 internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock) : IPaymentGateway
 {
     public async Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken)
     {
-        var (isAuthorised, delay) = (amount <= options.Value.DeclineAbove, options.Value.PaymentDelay);
-        return delay == TimeSpan.Zero ? isAuthorised : await store.TransactAsync<bool?>(async tx =>
+        var isAuthorised = amount <= options.Value.DeclineAbove;
+        var delay = options.Value.PaymentDelay;
+        if (delay == TimeSpan.Zero)
         {
-            if (await tx.GetAsync<SimulatedPayment>(orderId) is { } pending)
+            return isAuthorised;
+        }
+        return await store.TransactAsync(async tx =>
+        {
+            var payment = await tx.GetAsync<SimulatedPayment>(orderId);
+            if (payment is null)
             {
-                return pending.DueAt <= clock.GetUtcNow() ? isAuthorised : null;
+                payment = new SimulatedPayment(isAuthorised, clock.GetUtcNow() + delay);
+                tx.Set(orderId, payment, delay + OrderOptions.UnpaidRetentionPeriod);
+                tx.Schedule(new PaymentResult(orderId, isAuthorised), delay);
             }
-            tx.Set(orderId, new SimulatedPayment(clock.GetUtcNow() + delay), delay + OrderOptions.UnpaidRetentionPeriod);
-            tx.Schedule(new PaymentResult(orderId, isAuthorised), delay);
-            return null;
+            return ResultOf(payment);
         }, new() { IsRepeatable = true }, cancellationToken);
     }
 
+    public async Task<bool?> GetResultAsync(string orderId, CancellationToken cancellationToken)
+    {
+        var payment = await store.GetAsync<SimulatedPayment>(orderId, cancellationToken);
+        return payment is null ? null : ResultOf(payment);
+    }
+
     public Task RefundAsync(string orderId, CancellationToken cancellationToken) => Task.CompletedTask;
+
+    private bool? ResultOf(SimulatedPayment payment) => payment.DueAt <= clock.GetUtcNow() ? payment.IsAuthorised : null;
 }

@@ -15,12 +15,23 @@ internal static class OrderEndpoints
     public static void MapOrders(this IEndpointRouteBuilder routes)
     {
         var orders = routes.MapGroup("").WithTags("Orders");
-        orders.MapGet("/orders", ListAsync).WithSummary("Lists a customer's orders, newest first.").RequireAuthorization(Policies.Owners)
+        orders.MapGet("/orders", ListAsync)
+            .RequireAuthorization(Policies.Owners)
+            .WithSummary("Lists a customer's orders, newest first.")
             .WithDescription("Use 'next' from the previous page as the cursor. The last page has no 'next'.");
-        orders.MapGet("/orders/{orderId}", GetAsync).WithSummary("Returns an order.").AllowAnonymous();
-        orders.MapGet("/orders/{orderId}/stream", StreamAsync).AllowAnonymous().DisableRequestTimeout()
+        orders.MapGet("/orders/{orderId}", GetAsync)
+            .AllowAnonymous()
+            .WithSummary("Returns an order.");
+        orders.MapGet("/orders/{orderId}/stream", StreamAsync)
+            .AllowAnonymous()
+            .DisableRequestTimeout()
             .WithSummary("Sends each step of an order, such as placed, confirmed and mailed.");
-        orders.MapDelete("/orders/{orderId}", DeleteAsync).WithSummary("Deletes a settled order.").RequireAuthorization(Policies.Operators);
+        orders.MapPost("/orders/{orderId}/cancel", CancelAsync)
+            .RequireAuthorization(Policies.Operators)
+            .WithSummary("Cancels an order that has not been paid. Its items return to stock, and a later payment is refunded.");
+        orders.MapDelete("/orders/{orderId}", DeleteAsync)
+            .RequireAuthorization(Policies.Operators)
+            .WithSummary("Deletes a settled order.");
     }
 
     private static async Task<Results<Ok<OrderPage>, ValidationProblem>> ListAsync(
@@ -31,32 +42,72 @@ internal static class OrderEndpoints
         CancellationToken cancellationToken = default)
     {
         var page = await orders.ListAsync(userId, cursor, limit, cancellationToken);
-        return TypedResults.Ok(new OrderPage([.. page.Items.Select(item => item.Value.ToView())], page.Next));
+        var views = page.Items.Select(item => item.Value.ToView()).ToList();
+        return TypedResults.Ok(new OrderPage(views, page.Next));
     }
 
     private static async Task<Results<Ok<OrderView>, ProblemHttpResult>> GetAsync(
         string orderId, OrderStore orders, CancellationToken cancellationToken)
-        => await orders.FindAsync(orderId, cancellationToken) is { } order ? TypedResults.Ok(order.ToView()) : Unknown(orderId);
+    {
+        var order = await orders.FindAsync(orderId, cancellationToken);
+        if (order is null)
+        {
+            return Unknown(orderId);
+        }
+        return TypedResults.Ok(order.ToView());
+    }
 
     private static async Task<IResult> StreamAsync(
-        string orderId, [FromHeader(Name = "Last-Event-ID")] int? lastEventId, OrderStore orders, IRedisStore store, OrderFeed feed,
-        LiveStreams streams, HttpResponse response)
-        => await OrderFeed.StepsAsync(orders, store, orderId) is not { Count: > 0 } steps ? Unknown(orderId)
-            // Browsers reconnect after the end of a stream, until they receive status 204.
-            : feed.IsOver(steps) && lastEventId >= steps.Count ? TypedResults.NoContent()
-            : streams.Answer(response, token => feed.ReadAsync(orderId, Math.Max(0, lastEventId ?? 0), token));
+        string orderId, [FromHeader(Name = "Last-Event-ID")] int? lastEventId, OrderFeed feed, LiveStreams streams, HttpResponse response)
+    {
+        var steps = await feed.ReadAsync(orderId);
+        if (steps.Count == 0)
+        {
+            return Unknown(orderId);
+        }
+        var sent = Math.Max(0, lastEventId ?? 0);
+        if (feed.IsOver(steps) && sent >= steps.Count)
+        {
+            // Browsers reconnect after the end of a stream, until they receive this status.
+            return TypedResults.NoContent();
+        }
+        return streams.Answer(response, token => feed.StreamAsync(orderId, sent, token));
+    }
+
+    private static async Task<Results<Ok<OrderView>, ProblemHttpResult>> CancelAsync(
+        string orderId, OrderStore orders, CancellationToken cancellationToken)
+    {
+        if (await orders.FindAsync(orderId, cancellationToken) is null)
+        {
+            return Unknown(orderId);
+        }
+        var order = await orders.ApplyAsync(orderId, OrderTrigger.CancelledByOperator, cancellationToken);
+        if (order.Status == OrderStatus.Confirmed)
+        {
+            return TypedResults.Problem(
+                $"The order '{orderId}' has been paid, so it cannot be cancelled.",
+                statusCode: StatusCodes.Status409Conflict,
+                title: "Order is confirmed",
+                type: ProblemTypes.OrderConfirmed);
+        }
+        return TypedResults.Ok(order.ToView());
+    }
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
         string orderId, OrderStore orders, IIdempotentRequest request, CancellationToken cancellationToken)
     {
-        if (await orders.FindAsync(orderId, cancellationToken) is not { } order)
+        var order = await orders.FindAsync(orderId, cancellationToken);
+        if (order is null)
         {
             return Unknown(orderId);
         }
         if (order.IsOpen)
         {
-            return TypedResults.Problem($"The order '{orderId}' still awaits its payment.", statusCode: StatusCodes.Status409Conflict,
-                title: "Order is placed", type: ProblemTypes.OrderPlaced);
+            return TypedResults.Problem(
+                $"The order '{orderId}' still awaits its payment. Cancel it first.",
+                statusCode: StatusCodes.Status409Conflict,
+                title: "Order is placed",
+                type: ProblemTypes.OrderPlaced);
         }
         await request.ForgetAsync(orderId, cancellationToken);
         await orders.EraseAsync(orderId, cancellationToken);

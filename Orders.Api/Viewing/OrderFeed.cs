@@ -12,25 +12,52 @@ namespace AspireRedis.Orders.Viewing;
 internal sealed record OrderUpdate(string OrderId, string Status, DateTimeOffset At);
 
 /// <summary>Sends the steps of an order to browsers.</summary>
-internal sealed class OrderFeed(OrderStore orders, IRedisStore store, TimeProvider clock)
-    : LiveView<OrderChanged, List<OrderUpdate>>(changed => changed.OrderId, orderId => StepsAsync(orders, store, orderId))
+internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels channels, TimeProvider clock)
+    : LiveView<OrderChanged, List<OrderUpdate>>(channels)
 {
     // Some orders never reach their last step: the mailbox does not exist, or no late payment arrives for a cancelled order.
     private static readonly TimeSpan s_maxDelay = TimeSpan.FromMinutes(10);
 
-    /// <summary>Returns the steps so far; none if the order does not exist.</summary>
-    public static async Task<List<OrderUpdate>> StepsAsync(OrderStore orders, IRedisStore store, string orderId)
+    /// <summary>Returns the steps of an order so far; none if the order does not exist.</summary>
+    public override async Task<List<OrderUpdate>> ReadAsync(string key)
     {
-        var order = await orders.FindAsync(orderId);
-        var steps = order?.Steps.Select(step => new OrderUpdate(orderId, JsonNamingPolicy.CamelCase.ConvertName($"{step.Status}"), step.At));
-        return order?.Status == OrderStatus.Confirmed && await store.GetAsync<Recipient>(orderId) is { MailedAt: { } mailed }
-            ? [.. steps!, new(orderId, "mailed", mailed)] : [.. steps ?? []];
+        var order = await orders.FindAsync(key);
+        if (order is null)
+        {
+            return [];
+        }
+        List<OrderUpdate> updates = [];
+        foreach (var step in order.Steps)
+        {
+            var status = JsonNamingPolicy.CamelCase.ConvertName(step.Status.ToString());
+            updates.Add(new OrderUpdate(order.OrderId, status, step.At));
+        }
+        if (order.Status == OrderStatus.Confirmed)
+        {
+            var recipient = await store.GetAsync<Recipient>(order.OrderId);
+            if (recipient?.MailedAt is { } mailedAt)
+            {
+                updates.Add(new OrderUpdate(order.OrderId, "mailed", mailedAt));
+            }
+        }
+        return updates;
     }
 
-    public bool IsOver(List<OrderUpdate> steps) => steps is [] or [.., { Status: "rejected" or "refunded" or "mailed" }]
-        || (steps[^1].Status is "confirmed" or "cancelled" && clock.GetUtcNow() - steps[^1].At > s_maxDelay);
+    public bool IsOver(List<OrderUpdate> steps)
+    {
+        if (steps.Count == 0)
+        {
+            return true;
+        }
+        var last = steps[^1];
+        if (last.Status is "confirmed" or "cancelled")
+        {
+            return clock.GetUtcNow() - last.At > s_maxDelay;
+        }
+        return last.Status is "rejected" or "refunded" or "mailed";
+    }
 
-    public async IAsyncEnumerable<SseItem<OrderUpdate>> ReadAsync(
+    public async IAsyncEnumerable<SseItem<OrderUpdate>> StreamAsync(
         string orderId, int sent, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -39,7 +66,8 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, TimeProvid
         {
             foreach (var step in steps.Skip(sent))
             {
-                yield return new SseItem<OrderUpdate>(step, "order") { EventId = (++sent).ToString(CultureInfo.InvariantCulture) };
+                sent++;
+                yield return new SseItem<OrderUpdate>(step, "order") { EventId = sent.ToString(CultureInfo.InvariantCulture) };
             }
             if (IsOver(steps))
             {
@@ -47,4 +75,6 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, TimeProvid
             }
         }
     }
+
+    protected override string KeyOf(OrderChanged message) => message.OrderId;
 }

@@ -33,7 +33,11 @@ internal sealed class SystemView
         ILeaseInspector leases, IDeploymentInspector deployment, IConsumerGroups groups, ShopPartitions partitions,
         InventoryClient inventory, RegionMonitor? region = null)
     {
-        (_leases, _deployment, _groups, _partitions, _region) = (leases, deployment, groups, partitions, region);
+        _leases = leases;
+        _deployment = deployment;
+        _groups = groups;
+        _partitions = partitions;
+        _region = region;
         _skus = new(TimeSpan.FromSeconds(5), () => inventory.FindSkusAsync(MaxLeases));
         _snapshots = new(s_interval, async () => _latest = await ReadAsync());
     }
@@ -51,7 +55,10 @@ internal sealed class SystemView
         system.MapGet("/system", (SystemView view, CancellationToken cancellationToken) => view._snapshots.GetAsync(cancellationToken))
             .WithSummary("Returns the leases of the first 20 products, the consumer groups, and the servers.");
         system.MapGet("/system/stream", (SystemView view, LiveStreams streams, HttpResponse response)
-                => streams.Answer(response, view.ReadAsync)).WithSummary("Sends the same data whenever it changes.").DisableRequestTimeout().DisableHttpMetrics();
+                => streams.Answer(response, view.ReadAsync))
+            .WithSummary("Sends the same data whenever it changes.")
+            .DisableRequestTimeout()
+            .DisableHttpMetrics();
     }
 
     private async IAsyncEnumerable<SseItem<SystemSnapshot>> ReadAsync([EnumeratorCancellation] CancellationToken cancellationToken)
@@ -77,17 +84,38 @@ internal sealed class SystemView
         {
             var servers = _deployment.DescribeShardsAsync();
             var groups = _groups.ListAsync();
-            var shards = (await servers.WaitAsync(s_timeout)).Where(shard => shard.Status is not null).ToList();
-            return new SystemSnapshot(shards.Count > 0, await DescribeLeasesAsync(), await groups.WaitAsync(s_timeout),
-                [.. shards.SelectMany(ServersOf)], shards.FirstOrDefault()?.Status!.Sentinels,
-                _deployment.LastFailover is { } f ? new FailoverView(f.IsPlanned ? "switchover" : "failover", f.From, f.To, f.At, f.IsOver,
-                    f.Blackout?.TotalMilliseconds) : null,
-                _region?.Current is { } r ? new RegionView(r.Region, r.IsActive, r.ActiveRegion, r.Epoch) : null);
+            var allShards = await servers.WaitAsync(s_timeout);
+            var shards = allShards.Where(shard => shard.Status is not null).ToList();
+            return new SystemSnapshot(
+                IsRedisReached: shards.Count > 0,
+                Leases: await DescribeLeasesAsync(),
+                Groups: await groups.WaitAsync(s_timeout),
+                Servers: [.. shards.SelectMany(ServersOf)],
+                Sentinels: shards.FirstOrDefault()?.Status!.Sentinels,
+                Failover: DescribeFailover(),
+                Region: DescribeRegion());
         }
         catch (Exception)
         {
             return _latest with { IsRedisReached = false };
         }
+    }
+
+    private FailoverView? DescribeFailover()
+    {
+        var failover = _deployment.LastFailover;
+        if (failover is null)
+        {
+            return null;
+        }
+        var kind = failover.IsPlanned ? "switchover" : "failover";
+        return new FailoverView(kind, failover.From, failover.To, failover.At, failover.IsOver, failover.Blackout?.TotalMilliseconds);
+    }
+
+    private RegionView? DescribeRegion()
+    {
+        var role = _region?.Current;
+        return role is null ? null : new RegionView(role.Region, role.IsActive, role.ActiveRegion, role.Epoch);
     }
 
     private async Task<IReadOnlyList<LeaseView>> DescribeLeasesAsync()

@@ -49,6 +49,12 @@ export class Products {
           this.#put(product);
           this.#arrange();
         },
+        removed: product => {
+          this.#bySku.get(product.sku)?.node.remove();
+          this.#bySku.delete(product.sku);
+          this.#arrange();
+          this.#onChange();
+        },
       },
     });
   }

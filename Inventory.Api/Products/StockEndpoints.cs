@@ -1,0 +1,97 @@
+using System.ComponentModel.DataAnnotations;
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.ServiceDefaults;
+using Microsoft.AspNetCore.Http.HttpResults;
+
+namespace AspireRedis.Inventory.Products;
+
+/// <summary>Maps the endpoints for deliveries and stock counts.</summary>
+internal static class StockEndpoints
+{
+    private const string AboutIds = "Choose a new id for each delivery and count. It is safe to repeat a request with the same id.";
+    private const string IdRule = "An id may contain the same characters as a SKU.";
+
+    private static readonly TimeSpan s_countingTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_stockChangePeriod = TimeSpan.FromDays(30);
+
+    public static void MapStock(this IEndpointRouteBuilder routes)
+    {
+        var stock = routes.MapGroup("").WithTags("Products");
+        stock.MapPut("/products/{sku}/deliveries/{id}", ChangeStockAsync)
+            .RequireAuthorization(Policies.Operators)
+            .WithMetadata(new StockChangeKind("delivery", (onHand, quantity) => onHand + quantity))
+            .WithSummary("Adds delivered items to the stock.")
+            .WithDescription(AboutIds);
+        stock.MapPut("/products/{sku}/counts/{id}", ChangeStockAsync)
+            .RequireAuthorization(Policies.Operators)
+            .WithMetadata(new StockChangeKind("count", (_, quantity) => quantity))
+            .WithSummary("Sets the stock to the number of counted items, including reserved ones.")
+            .WithDescription($"{AboutIds} Send the product's ETag from before the count as If-Match. The status is then 412 "
+                + "if the product has changed, for example through a sale.");
+        stock.MapPost("/products/{sku}/stocktake", TakeStockAsync)
+            .RequireAuthorization(Policies.Services)
+            .WithSummary("Holds a product's lock for 5 seconds, as if its items were being counted. Orders for the product must wait.");
+    }
+
+    private static Task<Results<Ok<ProductView>, ValidationProblem, ProblemHttpResult>> ChangeStockAsync(
+        [RegularExpression(Sku.Pattern, ErrorMessage = Sku.Rule)] string sku,
+        [RegularExpression(Sku.Pattern, ErrorMessage = IdRule)] string id,
+        StockRequest request,
+        IRedisStore store,
+        ShopPartitions partitions,
+        HttpContext http)
+    {
+        var kind = http.GetEndpoint()!.Metadata.GetRequiredMetadata<StockChangeKind>();
+        var changeId = $"{sku}/{kind.Name}/{id}";
+        var change = new StockChange(request.Quantity!.Value);
+
+        return store.TransactAsync<Results<Ok<ProductView>, ValidationProblem, ProblemHttpResult>>(async tx =>
+        {
+            var product = await tx.GetAsync<Product>(sku);
+            if (product is null || product.IsWithdrawn)
+            {
+                return ProductEndpoints.UnknownSku(sku);
+            }
+            // A repeated request has an outdated ETag, so it must be recognized before the preconditions are checked.
+            var earlier = await tx.GetAsync<StockChange>(changeId);
+            if (earlier == change)
+            {
+                return TypedResults.Ok(product.ToView());
+            }
+            if (earlier is not null)
+            {
+                return IdAlreadyUsed(id);
+            }
+            if (!Preconditions.Hold(http.Request, product))
+            {
+                return Preconditions.Failed;
+            }
+            product = product with { OnHand = kind.OnHandAfter(product.OnHand, change.Quantity) };
+            tx.Save(product);
+            tx.Set(changeId, change, s_stockChangePeriod);
+            return TypedResults.Ok(product.ToView());
+        }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
+    }
+
+    private static async Task<Results<Ok<ProductView>, ProblemHttpResult>> TakeStockAsync(
+        string sku, IRedisStore store, ILeaseProvider leases, ShopPartitions partitions, CancellationToken cancellationToken)
+    {
+        if (await store.FindProductAsync(sku, cancellationToken) is null)
+        {
+            return ProductEndpoints.UnknownSku(sku);
+        }
+        await using var lease = await leases.AcquireAsync(partitions.StockLockOf(sku), cancellationToken: cancellationToken);
+        await Task.Delay(s_countingTime, cancellationToken);
+        var product = await store.GetAsync<Product>(sku, cancellationToken);
+        return TypedResults.Ok(product!.ToView());
+    }
+
+    private static ProblemHttpResult IdAlreadyUsed(string id) => TypedResults.Problem(
+        $"The ID '{id}' was already recorded with a different quantity. Use a new ID for a new delivery or count.",
+        statusCode: StatusCodes.Status409Conflict,
+        title: "ID already used",
+        type: ProblemTypes.StockChangeDiffers);
+
+    private sealed record StockChangeKind(string Name, Func<long, int, long> OnHandAfter);
+}

@@ -1,0 +1,30 @@
+using System.Globalization;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Inventory.Reservations;
+
+/// <summary>The number of reserved lines that a holder has never paid. The id is <c>HOLDER/DATE</c>.</summary>
+internal sealed record AbandonedLines(long Count);
+
+/// <summary>Limits the orders that cost a caller nothing, so that a stranger cannot fill Redis with them.</summary>
+internal sealed class AbandonedLineCounter(IRedisStore store, IOptions<ReservationOptions> options, TimeProvider clock)
+{
+    public async Task<bool> HasReachedLimitAsync(string holder, CancellationToken cancellationToken)
+    {
+        var abandoned = await store.GetAsync<AbandonedLines>(IdOf(holder), cancellationToken);
+        return abandoned?.Count >= options.Value.MaxAbandonedLines;
+    }
+
+    public Task AddAsync(string holder, int lines, CancellationToken cancellationToken)
+    {
+        var id = IdOf(holder);
+        return store.TransactAsync(async tx =>
+        {
+            var earlier = await tx.GetAsync<AbandonedLines>(id) ?? new AbandonedLines(0);
+            tx.Set(id, new AbandonedLines(earlier.Count + lines), TimeSpan.FromDays(1));
+        }, new() { IsRepeatable = true }, cancellationToken);
+    }
+
+    private string IdOf(string holder) => string.Create(CultureInfo.InvariantCulture, $"{holder}/{clock.GetUtcNow():yyyy-MM-dd}");
+}

@@ -1,0 +1,105 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+using AspireRedis.Inventory.Products;
+using AspireRedis.Inventory.Sales;
+
+namespace AspireRedis.Inventory.Reservations;
+
+/// <summary>
+/// Ends reservations: sells the items of paid orders, and returns the others to stock. The products may be in different partitions, so
+/// each has its own transaction. A repetition finds no open reservation, and changes nothing.
+/// </summary>
+internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, AbandonedLineCounter abandoned)
+    : IBatchHandler<OrderPaid>, IEventHandler<ReservationPaid>, IEventHandler<OrderEnded>
+{
+    // During this time, a delayed request cannot reserve the items of a paid order again.
+    private static readonly TimeSpan s_soldPeriod = TimeSpan.FromHours(1);
+
+    public Task HandleAsync(EventBatch<OrderPaid> batch, CancellationToken cancellationToken)
+    {
+        var ordersBySku =
+            from paid in batch.Events
+            from line in paid.Message.Lines
+            group paid.Message.OrderId by line.Sku;
+        return Task.WhenAll(ordersBySku.Select(orderIds => EndAsync(orderIds.Key, orderIds, isSold: true, cancellationToken)));
+    }
+
+    public Task HandleAsync(ReservationPaid message, EventContext context, CancellationToken cancellationToken)
+        => EndAsync(message.Sku, [message.OrderId], isSold: true, cancellationToken);
+
+    public async Task HandleAsync(OrderEnded message, EventContext context, CancellationToken cancellationToken)
+    {
+        var results = await Task.WhenAll(message.Skus.Select(sku => EndAsync(sku, [message.OrderId], isSold: false, cancellationToken)));
+        var returned = results.SelectMany(items => items).ToList();
+        if (returned.Count > 0)
+        {
+            await abandoned.AddAsync(returned[0].Holder, returned.Count, cancellationToken);
+        }
+    }
+
+    private static async Task<ReservedItems?> EndReservationAsync(IRedisTransaction tx, string id, bool isSold)
+    {
+        var items = await tx.GetAsync<ReservedItems>(id);
+        if (items is null || items.IsSold)
+        {
+            return null;
+        }
+        if (isSold)
+        {
+            tx.Set(id, items with { IsSold = true }, s_soldPeriod);
+        }
+        else
+        {
+            tx.Delete<ReservedItems>(id);
+        }
+        tx.CancelScheduled<ReservationOverdue>(id);
+        return items;
+    }
+
+    private static async Task ReduceUnpaidAsync(IRedisTransaction tx, string sku, IGrouping<string, ReservedItems> itemsOfHolder)
+    {
+        var id = UnpaidItems.IdOf(sku, itemsOfHolder.Key);
+        var unpaid = await tx.GetAsync<UnpaidItems>(id) ?? new UnpaidItems(0);
+        var left = unpaid.Quantity - itemsOfHolder.Sum(items => items.Quantity);
+        if (left > 0)
+        {
+            tx.Set(id, new UnpaidItems(left));
+        }
+        else
+        {
+            tx.Delete<UnpaidItems>(id);
+        }
+    }
+
+    private static async Task ReduceStockAsync(IRedisTransaction tx, string sku, long quantity, bool isSold)
+    {
+        var product = await tx.GetAsync<Product>(sku);
+        product = product! with { Reserved = product.Reserved - quantity };
+        if (isSold)
+        {
+            product = product with { OnHand = product.OnHand - quantity, LastSale = product.LastSale + 1 };
+            tx.Publish(new ItemsSold(sku, product.LastSale, quantity));
+        }
+        tx.Save(product);
+    }
+
+    /// <summary>Ends the reservations that some orders have for one product. Returns those that were still open.</summary>
+    private Task<List<ReservedItems>> EndAsync(string sku, IEnumerable<string> orderIds, bool isSold, CancellationToken cancellationToken)
+    {
+        var ids = orderIds.Distinct().Select(orderId => ReservedItems.IdOf(sku, orderId)).ToList();
+        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)], IsRepeatable = true };
+        return store.TransactAsync(async tx =>
+        {
+            var results = await Task.WhenAll(ids.Select(id => EndReservationAsync(tx, id, isSold)));
+            var ended = results.OfType<ReservedItems>().ToList();
+            if (ended.Count == 0)
+            {
+                return ended;
+            }
+            var updates = ended.GroupBy(items => items.Holder).Select(items => ReduceUnpaidAsync(tx, sku, items)).ToList();
+            updates.Add(ReduceStockAsync(tx, sku, ended.Sum(items => items.Quantity), isSold));
+            await Task.WhenAll(updates);
+            return ended;
+        }, options, cancellationToken);
+    }
+}

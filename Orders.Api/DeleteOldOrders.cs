@@ -1,0 +1,31 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Orders;
+
+/// <summary>Deletes the orders whose retention period is over. A changed period also applies to existing orders.</summary>
+internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOptions<OrderOptions> options) : IRecurringJob
+{
+    public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
+    {
+        await DeleteAsync(OrderStore.Unpaid, context.Occurrence - OrderOptions.UnpaidRetentionPeriod, cancellationToken);
+        await DeleteAsync(OrderStore.Paid, context.Occurrence - options.Value.RetentionPeriod, cancellationToken);
+    }
+
+    private async Task DeleteAsync(string outcome, DateTimeOffset endedBefore, CancellationToken cancellationToken)
+    {
+        string? cursor = null;
+        do
+        {
+            var page = await store.ListAsync<Order>(outcome, cursor, cancellationToken: cancellationToken);
+            var oldOrders = page.Items.Select(item => item.Value).Where(order => order.ChangedAt <= endedBefore).ToList();
+            await Task.WhenAll(oldOrders.Select(order => orders.DeleteAsync(order, cancellationToken)));
+            if (oldOrders.Count < page.Items.Count)
+            {
+                return;
+            }
+            cursor = page.Next;
+        }
+        while (cursor is not null);
+    }
+}

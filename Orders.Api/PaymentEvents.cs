@@ -1,0 +1,10 @@
+namespace AspireRedis.Orders;
+
+/// <summary>The payment gateway has authorized or declined a payment that was pending.</summary>
+internal sealed record PaymentResult(string OrderId, bool IsAuthorised);
+
+/// <summary>The time for an order's payment has passed.</summary>
+internal sealed record PaymentOverdue(string OrderId);
+
+/// <summary>A payment has arrived for an order that has ended.</summary>
+internal sealed record RefundRequested(string OrderId);

@@ -1,0 +1,38 @@
+using AspireRedis.Contracts;
+using AspireRedis.Coordination;
+
+namespace AspireRedis.Orders.Payments;
+
+/// <summary>Ends the orders that are not paid in time. It has its own group, so it also works while payments are paused.</summary>
+internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway, ILogger<TimeoutHandler> logger)
+    : IEventHandler<ReservationOverdue>, IEventHandler<PaymentOverdue>
+{
+    public Task HandleAsync(ReservationOverdue message, EventContext context, CancellationToken cancellationToken)
+        => orders.RemindAsync(message.OrderId, message.Sku, cancellationToken);
+
+    public async Task HandleAsync(PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
+    {
+        var order = await orders.FindAsync(message.OrderId, cancellationToken);
+        if (order is not { IsOpen: true })
+        {
+            return;
+        }
+        // The customer may have paid in time although the report has not arrived, for example because this service was down.
+        var isAuthorised = await TryGetResultAsync(order.OrderId, cancellationToken);
+        var trigger = isAuthorised is null ? OrderTrigger.PaymentOverdue : PaymentHandler.TriggerOf(isAuthorised);
+        await orders.ApplyAsync(order.OrderId, trigger, cancellationToken);
+    }
+
+    private async Task<bool?> TryGetResultAsync(string orderId, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await gateway.GetResultAsync(orderId, cancellationToken);
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+        {
+            logger.LogWarning("Order {OrderId} is cancelled, because the gateway did not answer: {Reason}", orderId, e.Message);
+            return null;
+        }
+    }
+}
