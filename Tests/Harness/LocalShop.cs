@@ -28,8 +28,11 @@ public sealed class LocalShop : IAsyncDisposable
             ["AllowedHosts"] = "localhost;127.0.0.1;127.0.0.2",
             ["Authentication__OperatorKey"] = ShopKeys.Operator,
             ["Authentication__ServiceKey"] = ShopKeys.Service,
-            // All customers of a test have the same address, so they would share one limit for unpaid items.
+            // All customers of a test have the same address, so they would share the limits of one stranger.
             ["Reservations__MaxUnpaidShare"] = "1",
+            ["Reservations__MaxAbandonedLines"] = "1000000000",
+            ["RateLimits__orders__TokenLimit"] = "2000",
+            ["RateLimits__orders__TokensPerPeriod"] = "1000",
             // The exporter's retries would delay the shutdown, because no collector is running.
             ["OTEL_EXPORTER_OTLP_ENDPOINT"] = null,
         };

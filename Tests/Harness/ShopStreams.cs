@@ -13,11 +13,14 @@ public sealed class ShopStreams(ShopPartitions partitions)
     /// <summary>Gets the partitions of the stream of <see cref="Contracts.OrderPaid"/>.</summary>
     public IReadOnlyList<string> OrderPaid => KeysOf("events:order-paid", partitions.Orders);
 
+    /// <summary>Gets the partitions of the stream from which Inventory.Api counts its sales.</summary>
+    public IReadOnlyList<string> ItemsSold => KeysOf("events:items-sold", partitions.Products);
+
     /// <summary>Gets the partitions of all streams. A handler publishes only to its own stream or to a later one.</summary>
     public IReadOnlyList<string> All =>
     [
         .. KeysOf("events:reservation-overdue", partitions.Products), .. OrderPlaced, .. KeysOf("events:payments", partitions.Orders),
-        .. OrderPaid, .. KeysOf("events:order-ended", partitions.Orders), .. KeysOf("email_stream", partitions.Orders),
+        .. OrderPaid, .. KeysOf("events:order-ended", partitions.Orders), .. ItemsSold, .. KeysOf("email_stream", partitions.Orders),
     ];
 
     /// <summary>Returns a key for each partition, such as <c>email_stream:{orders:0}</c>.</summary>

@@ -70,7 +70,7 @@ internal sealed class StateReader : IAsyncDisposable
     public async Task<bool> MayHaveDeletedOrdersAsync()
     {
         var old = (DateTimeOffset.UtcNow - s_minRetentionPeriod).ToUnixTimeMilliseconds();
-        foreach (var stream in new ShopStreams(_partitions).OrderPaid)
+        foreach (var stream in new ShopStreams(_partitions).ItemsSold)
         {
             var info = (await Database.ExecuteAsync("XINFO", "STREAM", (RedisKey)stream)).ToDictionary();
             if ((long)info["entries-added"] > (long)info["length"] || await Database.StreamRangeAsync(stream, maxId: old, count: 1) is [_])

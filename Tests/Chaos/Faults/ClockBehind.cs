@@ -40,7 +40,7 @@ internal sealed class ClockBehind
         _naive = naive;
     }
 
-    private string NaiveStream => _streams.OrderPaid.Single();
+    private string NaiveStream => _streams.ItemsSold.Single();
 
     /// <param name="topology">The topology of the servers.</param>
     /// <param name="primary">The current primary.</param>
@@ -77,7 +77,7 @@ internal sealed class ClockBehind
     private async Task AppendLostEventsAsync(IDatabase database)
     {
         var lasts = new List<(RedisKey Stream, StreamEntry Entry)>();
-        foreach (var stream in _naive ? _streams.OrderPaid : _streams.OrderPaid.Concat(_streams.OrderPlaced))
+        foreach (var stream in _naive ? _streams.ItemsSold : _streams.OrderPaid.Concat(_streams.OrderPlaced))
         {
             if (await database.StreamRangeAsync(stream, count: 1, messageOrder: Order.Descending) is [var entry])
             {

@@ -1,4 +1,3 @@
-using AspireRedis.Chaos.Load;
 using AspireRedis.Chaos.Regions.Faults;
 using AspireRedis.Coordination;
 
@@ -23,6 +22,8 @@ internal sealed record RegionDrillOptions(
     /// <summary>Gets the kinds of faults to inject.</summary>
     public IReadOnlyList<RegionFaultKind> FaultKinds { get; init; } = s_allFaults;
 
+    private const int DefaultRate = 50;
+
     private static readonly RegionFaultKind[] s_allFaults = Enum.GetValues<RegionFaultKind>();
 
     public const string Usage =
@@ -43,7 +44,7 @@ internal sealed record RegionDrillOptions(
           --backup-orders N
                           Places N orders, from 1 to 1000000, backs up the standby, restores the backup into an empty system, and checks the
                           restored orders.
-          --rate N        The number of new customers per second, from 1 to 1000. Default: 20. While there is a standby, one in five
+          --rate N        The number of new customers per second, from 1 to 1000. Default: 50. While there is a standby, one in five
                           requests that the standby has the order too.
           --latency MS    The latency between the regions in each direction, from 0 to 1000 ms. Default: 80.
           --durability D  The durability level: replica (default), memory, or region. Level region must lose no order, and accepts none
@@ -65,7 +66,7 @@ internal sealed record RegionDrillOptions(
             arguments, "--promotions --switches --backup-orders --faults --only --rate --latency --durability --seed --json", Unchecked);
         var (promotions, switches) = (given.Number("--promotions", 0, 1000), given.Number("--switches", 0, 1000));
         var options = new RegionDrillOptions(0, 0,
-            given.Number("--rate", 1, 1000) ?? Customers.DefaultRate,
+            given.Number("--rate", 1, 1000) ?? DefaultRate,
             TimeSpan.FromMilliseconds(given.Number("--latency", 0, 1000) ?? 80),
             given.Choice("--durability", Durability.Region, Durability.Replica, Durability.Memory) ?? Durability.Replica,
             given.Seed(), given.File("--json"))

@@ -17,7 +17,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
 
     private const string Tag = @"\{[^{}]+\}";
     private const string Id = "[0-9a-f]{32}";
-    private const string Stream = $"(events:(order-(placed|paid|ended)|payments|reservation-overdue)|email_stream):{Tag}";
+    private const string Stream = $"(events:(order-(placed|paid|ended)|payments|items-sold|reservation-overdue)|email_stream):{Tag}";
     private const string Lock = $"(inventory_lock|idempotency-lock|lock:[a-z-]+):{Tag}[^{{}}]*?";
 
     // The first kind that matches applies.
@@ -30,6 +30,7 @@ internal sealed record KeyCensus(IReadOnlyDictionary<string, int> Counts, IReadO
         new("sold items", false, $"reserved-items:{Tag}:[^/]+/{Id}"),
         new("customer's orders", false, $"index:order:{Tag}:of-customer/.+"),
         new("notified mailbox", false, $"notified-mailbox:{Tag}:[0-9a-f]+"),
+        new("abandoned lines of a caller", false, $"abandoned-lines:{Tag}:.+"),
         new("product", false, $"(product|product-sales|stock-change):{Tag}:.+"),
         new("shared by the whole shop", false, $"{Stream}|index:[a-z]+:{Tag}:by-[a-z]+|[a-z_:-]+:partitions"),
         new("recurring job", false, $"(job|(index:)?recurring-job-[a-z]+):{Tag}:delete-old-orders.*"),

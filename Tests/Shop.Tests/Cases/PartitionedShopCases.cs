@@ -4,7 +4,6 @@ using System.Text.Json;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
-using AspireRedis.Orders;
 using StackExchange.Redis;
 
 namespace AspireRedis.Shop.Tests.Cases;
@@ -144,7 +143,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
         await _shop.AssertConfirmedAndMailedOnceAsync(orderIds);
         await _shop.WaitUntilSettledAsync();
 
-        await _shop.OrdersInstance.Get<OrderStore>().RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow.AddDays(401)), default);
+        await _shop.DeleteOldOrdersAsync(TimeSpan.FromDays(401));
 
         foreach (var orderId in orderIds)
         {

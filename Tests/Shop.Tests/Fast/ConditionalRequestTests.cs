@@ -66,6 +66,54 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
         Assert.Equal((HttpStatusCode.NotModified, HttpStatusCode.OK), (unchanged.StatusCode, changed.StatusCode));
     }
 
+    [Fact]
+    public async Task Count_from_before_a_sale_is_refused_even_if_a_delivery_has_restored_the_stock()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1);
+        using var counted = await _shop.Inventory.GetAsync($"/products/{sku}");
+        await _shop.PlaceOrderAsync(OrderRequest.For(sku));
+        await _shop.AssertItemsAsync(sku, available: 0, sold: 1);
+
+        using var afterSale = await CountAsync(sku, 1, counted);
+        await afterSale.AssertProblemAsync(HttpStatusCode.PreconditionFailed);
+        await _shop.AssertItemsAsync(sku, available: 0, sold: 1);
+
+        await _shop.ChangeStockAsync($"{sku}/deliveries/more", 1);
+        using var afterDelivery = await CountAsync(sku, 1, counted);
+        await afterDelivery.AssertProblemAsync(HttpStatusCode.PreconditionFailed);
+    }
+
+    [Fact]
+    public async Task Count_with_the_current_ETag_is_recorded_and_can_be_repeated()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1);
+        using var counted = await _shop.Inventory.GetAsync($"/products/{sku}");
+
+        using var first = await CountAsync(sku, 3, counted);
+        using var repeated = await CountAsync(sku, 3, counted);
+
+        Assert.Equal([HttpStatusCode.OK, HttpStatusCode.OK], [first.StatusCode, repeated.StatusCode]);
+        await _shop.AssertItemsAsync(sku, available: 3);
+    }
+
+    [Fact]
+    public async Task Product_is_not_withdrawn_if_it_has_changed()
+    {
+        using var created = await PutAsync(1, "If-None-Match", "*");
+        using var changed = await PutAsync(2, "If-Match", "*");
+
+        using var response = await SendAsync(new(HttpMethod.Delete, _path), "If-Match", $"{created.Headers.ETag}");
+
+        await response.AssertProblemAsync(HttpStatusCode.PreconditionFailed);
+    }
+
+    private Task<HttpResponseMessage> CountAsync(string sku, int quantity, HttpResponseMessage product)
+    {
+        var request = new HttpRequestMessage(HttpMethod.Put, $"/products/{sku}/counts/today");
+        request.Content = JsonContent.Create(new { quantity });
+        return SendAsync(request, "If-Match", $"{product.Headers.ETag}");
+    }
+
     /// <summary>The index of each response is the price in its request.</summary>
     private async Task AssertOneWinnerAsync(HttpResponseMessage[] responses, HttpStatusCode status)
     {

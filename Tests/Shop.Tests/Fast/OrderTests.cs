@@ -9,10 +9,15 @@ public sealed class OrderTests
 {
     private static readonly DateTimeOffset s_now = DateTimeOffset.UnixEpoch;
 
-    private static readonly Dictionary<string, object> s_events = new()
+    private static readonly Dictionary<string, Func<Order, OrderChange>> s_events = new()
     {
-        ["pending"] = new PaymentResult("1"), ["paid"] = new PaymentResult("1", true), ["declined"] = new PaymentResult("1", false),
-        ["timeout"] = new PaymentOverdue("1"), ["refunded"] = new PaymentRefunded(), ["reservation"] = new ReservationOverdue("1", "mug"),
+        ["pending"] = order => order.On(OrderTrigger.PaymentPending, s_now),
+        ["paid"] = order => order.On(OrderTrigger.PaymentAuthorised, s_now),
+        ["declined"] = order => order.On(OrderTrigger.PaymentDeclined, s_now),
+        ["timeout"] = order => order.On(OrderTrigger.PaymentOverdue, s_now),
+        ["refunded"] = order => order.On(OrderTrigger.PaymentRefunded, s_now),
+        ["operator"] = order => order.On(OrderTrigger.CancelledByOperator, s_now),
+        ["reservation"] = order => order.OnReminder("mug", s_now),
     };
 
     // Any other pair of a status and an event must change nothing.
@@ -21,6 +26,11 @@ public sealed class OrderTests
         [(Placed, "pending")] = (AwaitingPayment, ""),
         [(Placed, "paid")] = (Confirmed, "OrderPaid EmailRequested"),
         [(Placed, "declined")] = (Rejected, "OrderEnded EmailRequested"),
+        [(Placed, "timeout")] = (Cancelled, "OrderEnded EmailRequested"),
+        [(Placed, "operator")] = (Cancelled, "OrderEnded EmailRequested"),
+        [(Placed, "reservation")] = (AwaitingPayment, ""),
+        [(AwaitingPayment, "operator")] = (Cancelled, "OrderEnded EmailRequested"),
+        [(Confirmed, "reservation")] = (Confirmed, "ReservationPaid"),
         [(AwaitingPayment, "paid")] = (Confirmed, "OrderPaid EmailRequested"),
         [(AwaitingPayment, "declined")] = (Rejected, "OrderEnded EmailRequested"),
         [(AwaitingPayment, "timeout")] = (Cancelled, "OrderEnded EmailRequested"),
@@ -37,7 +47,7 @@ public sealed class OrderTests
     public void Each_event_in_each_status_has_the_documented_effect()
         => Assert.All(Enum.GetValues<OrderStatus>().SelectMany(_ => s_events.Keys, (status, name) => (status, name)), pair =>
         {
-            var (next, events) = OrderIn(pair.status).On(s_events[pair.name], s_now);
+            var (next, events) = s_events[pair.name](OrderIn(pair.status));
             Assert.Equal(s_transitions.GetValueOrDefault(pair, (pair.status, "")),
                 (next.Status, string.Join(' ', events.Select(published => published.GetType().Name))));
         });
@@ -53,9 +63,9 @@ public sealed class OrderTests
             var isSound = sales == 0 ? !history.Contains("paid") || order.Status == Refunded || published.Any(e => e is RefundRequested)
                 : sales == 1 && !published.Any(e => e is OrderEnded or RefundRequested);
             Assert.True(isSound && order.IsOpen != published.Any(e => e is OrderPaid or OrderEnded), string.Join(", ", history));
-            foreach (var (name, happened) in history.Length < 5 ? s_events : [])
+            foreach (var (name, apply) in history.Length < 5 ? s_events : [])
             {
-                var (next, events) = order.On(happened, s_now);
+                var (next, events) = apply(order);
                 Explore(next, [.. history, name], [.. published, .. events]);
             }
         }
@@ -66,7 +76,7 @@ public sealed class OrderTests
     {
         var order = OrderIn(Placed);
 
-        var (next, events) = order.On(s_events["paid"], s_now.AddSeconds(1));
+        var (next, events) = order.On(OrderTrigger.PaymentAuthorised, s_now.AddSeconds(1));
 
         Assert.Equal([new(Placed, s_now), new(Confirmed, s_now.AddSeconds(1))], next.Steps);
         Assert.Equal(new OrderPaid("1", order.Lines), events[0]);
@@ -77,9 +87,10 @@ public sealed class OrderTests
     [Theory]
     [InlineData("declined")]
     [InlineData("timeout")]
+    [InlineData("operator")]
     public void Unpaid_order_returns_all_its_products_and_marks_its_email_as_limited(string name)
     {
-        var (_, events) = OrderIn(AwaitingPayment).On(s_events[name], s_now);
+        var (_, events) = s_events[name](OrderIn(AwaitingPayment));
 
         Assert.Equal(["mug", "sofa"], Assert.IsType<OrderEnded>(events[0]).Skus);
         Assert.True(Assert.IsType<EmailRequested>(events[1]).IsAboutUnpaidOrder);
@@ -90,8 +101,8 @@ public sealed class OrderTests
     {
         var order = Order.Missing("1", s_now);
 
-        Assert.Equal(["mug"], Assert.IsType<OrderEnded>(Assert.Single(order.On(s_events["reservation"], s_now).Events)).Skus);
-        Assert.Equal([new RefundRequested("1")], order.On(s_events["paid"], s_now).Events);
+        Assert.Equal(["mug"], Assert.IsType<OrderEnded>(Assert.Single(s_events["reservation"](order).Events)).Skus);
+        Assert.Equal([new RefundRequested("1")], s_events["paid"](order).Events);
     }
 
     private static Order OrderIn(OrderStatus status) => new("1", "88", [new("mug", 2, 9.9m), new("sofa", 1, 1000)], [new(status, s_now)]);

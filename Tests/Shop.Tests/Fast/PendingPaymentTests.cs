@@ -132,8 +132,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     [Fact]
     public async Task Gateway_gets_the_same_order_id_in_each_attempt_to_charge()
     {
-        _shop.Gateway.IsFailing = true;
-        var orderId = await PlaceAsync();
+        var orderId = await PlaceDuringOutageAsync();
 
         _shop.Gateway.Pay(orderId);
         _shop.Gateway.IsFailing = false;
@@ -146,8 +145,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     [Fact]
     public async Task Order_is_cancelled_and_refunded_although_the_gateway_fails()
     {
-        _shop.Gateway.IsFailing = true;
-        var orderId = await PlaceAsync();
+        var orderId = await PlaceDuringOutageAsync();
         await CancelAsync(orderId);
 
         await _shop.PayAsync(orderId);
@@ -161,7 +159,37 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
         await _shop.AssertItemsAsync(_sku, available: 5);
     }
 
+    [Theory]
+    [InlineData(false, "cancelled")]
+    [InlineData(true, "refunded")]
+    public async Task Order_that_was_cancelled_during_an_outage_is_not_charged_afterwards(bool wasCharged, string status)
+    {
+        var orderId = await PlaceDuringOutageAsync();
+        await CancelAsync(orderId);
+        var charges = _shop.Gateway.Charges.Count(id => id == orderId);
+        if (wasCharged)
+        {
+            // An attempt during the outage has reached the gateway, but its response was lost.
+            _shop.Gateway.Pay(orderId);
+        }
+
+        _shop.Gateway.IsFailing = false;
+        await _shop.Memory.AdvanceAsync(s_maxRetryDelay);
+
+        Assert.Equal(charges, _shop.Gateway.Charges.Count(id => id == orderId));
+        await _shop.WaitForStatusAsync(orderId, status);
+    }
+
     private Task<string> PlaceAsync() => _shop.PlaceUnpaidAsync(OrderRequest.For(_sku));
+
+    private async Task<string> PlaceDuringOutageAsync()
+    {
+        _shop.Gateway.IsFailing = true;
+        var orderId = (await _shop.PlaceOrderAsync(OrderRequest.For(_sku))).OrderId;
+        // The reminder about the reservation starts the timer of the payment.
+        Assert.True(await _shop.TimeOutReservationAsync(orderId, _sku));
+        return orderId;
+    }
 
     private async Task CancelAsync(string orderId)
     {

@@ -10,7 +10,7 @@ namespace AspireRedis.Shop.Tests.Full;
 public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopFixture>
 {
     private const string Mails = ShopSystem.Mails;
-    private const string Paid = "events:order-paid";
+    private const string Overdue = ShopSystem.OverdueReservations;
 
     private readonly ShopSystem _shop = fixture.Shop;
 
@@ -46,19 +46,20 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     {
         var mark = Guid.NewGuid().ToString("N");
         // The event is unreadable for both groups of this stream.
-        await _shop.Database.StreamAddAsync(_shop.StreamOf(Paid, mark), [new("schema_version", 0), new("mark", mark)]);
+        await _shop.Database.StreamAddAsync(_shop.StreamOf(Overdue, mark), [new("schema_version", 0), new("mark", mark)]);
         await Eventually.HoldsAsync(async () => Assert.Equal(
-            ["sales", "stock"], (await SearchAsync(Paid, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
+            ["reminders", "timeouts"],
+            (await SearchAsync(Overdue, "dead", mark)).Select(letter => letter.GetProperty("group").GetString()).Order()),
             "both groups have a dead letter");
 
         var groups = (await GetAsync("overview")).GetProperty("streams").EnumerateArray()
             .SelectMany(stream => stream.GetProperty("groups").EnumerateArray());
-        Assert.Equal(["mailers", "payments", "reservations", "sales", "stock"],
+        Assert.Equal(["mailers", "payments", "reminders", "sales", "stock", "timeouts"],
             groups.Select(group => group.GetProperty("group").GetString()).Distinct().Order());
         await using var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(mark));
         Assert.Contains(mark, $"{await GetAsync("locks")}", StringComparison.Ordinal);
 
-        // The health check must report the dead letters, because the items of their orders stay reserved.
+        // The health check must report the dead letters, because they need an operator.
         var consumers = (await _shop.Inventory.GetFromJsonAsync<JsonElement>("/health")).GetProperty("checks").GetProperty("consumers");
         Assert.Equal("Degraded", consumers.GetProperty("status").GetString());
         Assert.Contains("dead letters", consumers.GetProperty("description").GetString(), StringComparison.Ordinal);

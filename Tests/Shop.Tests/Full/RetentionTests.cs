@@ -33,9 +33,22 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
 
         async Task<IEnumerable<string>> OrdersAfterAsync(TimeSpan time)
         {
-            await DeleteOldOrdersAsync(time);
+            await _shop.DeleteOldOrdersAsync(time);
             return (await _shop.ListOrdersAsync(sku)).Orders.Select(order => order.OrderId);
         }
+    }
+
+    [Fact]
+    public async Task Shorter_retention_period_applies_to_existing_orders()
+    {
+        var sku = await _shop.NewProductAsync(stock: 1);
+        await PlaceAsync(OrderRequest.For(sku, userId: sku), isPaid: true);
+        var shorter = TimeSpan.FromDays(30);
+
+        await _shop.DeleteOldOrdersAsync(TimeSpan.FromDays(29), shorter);
+        Assert.Single((await _shop.ListOrdersAsync(sku)).Orders);
+        await _shop.DeleteOldOrdersAsync(TimeSpan.FromDays(31), shorter);
+        Assert.Empty((await _shop.ListOrdersAsync(sku)).Orders);
     }
 
     [Fact]
@@ -61,8 +74,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
         await store.TransactAsync(async tx =>
         {
             var order = await tx.GetAsync<Order>(orderId);
-            tx.Set(orderId, order! with { DeleteAt = DateTimeOffset.UnixEpoch });
-            tx.AddToIndex<Order>("by-deletion", orderId);
+            tx.Set(orderId, order! with { Steps = [new OrderStep(OrderStatus.Rejected, DateTimeOffset.UnixEpoch)] });
         });
 
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");
@@ -133,10 +145,9 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
         var bytes = (after.Values.Sum(key => key.Bytes) - before.Values.Sum(key => key.Bytes)) / Count;
         output.WriteLine($"{bytes} bytes and {(after.Count - before.Count) / (double)Count} keys for each order");
         Assert.InRange(bytes, 1, maxBytes);
-        await DeleteOldOrdersAsync(isPaid ? TimeSpan.FromDays(401) : TimeSpan.FromHours(26));
-        // The sales figures remember each event for seven days.
+        await _shop.DeleteOldOrdersAsync(isPaid ? TimeSpan.FromDays(401) : TimeSpan.FromHours(26));
         Assert.All((await MeasureAsync()).Where(key => !before.ContainsKey(key.Key)),
-            key => Assert.True(key.Value.TimeToLive <= TimeSpan.FromDays(isPaid ? 7 : 1), $"{key}"));
+            key => Assert.True(key.Value.TimeToLive <= TimeSpan.FromDays(1), $"{key}"));
 
         async Task PlaceManyAsync()
         {
@@ -165,9 +176,6 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
 
         Assert.Contains("RetentionPeriod", error.Message, StringComparison.Ordinal);
     }
-
-    private Task DeleteOldOrdersAsync(TimeSpan later)
-        => _shop.OrdersInstance.Get<OrderStore>().RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow + later), default);
 
     private async Task<string> PlaceAsync(OrderRequest request, bool isPaid, string? key = null)
     {

@@ -27,8 +27,10 @@ public sealed class SalesRebuildTests
         await shop.AssertItemsAsync(quiet, available: 90, sold: 10);
         await shop.AssertItemsAsync(busy, available: 920, sold: 80);
         Assert.Equal(1, (await shop.Inventory.GetFromJsonAsync<JsonElement>($"/products/{quiet}/sales")).GetProperty("epoch").GetInt32());
+        // A rebuild of a long history would otherwise fill Redis.
+        Assert.Empty(await shop.KeysAsync("handled:*sales*"));
 
-        await Task.WhenAll(shop.StreamsOf("events:order-paid").Select(stream => shop.Database.StreamTrimAsync(stream, 1)));
+        await Task.WhenAll(shop.StreamsOf(ShopSystem.Sales).Select(stream => shop.Database.StreamTrimAsync(stream, 1)));
         using var refused = await shop.Inventory.PostAsync("/sales/rebuild", null);
         await refused.AssertProblemAsync(HttpStatusCode.Conflict, ProblemTypes.HistoryIncomplete);
 

@@ -97,7 +97,8 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : IClassFixture
         // Makes the test's own connection discover the new primary immediately. Otherwise, this could take up to a minute.
         await _shop.Database.Multiplexer.ConfigureAsync();
         await _shop.AssertConfirmedAndMailedOnceAsync(load.Placed);
-        var orders = (await Task.WhenAll(_shop.StreamsOf(ShopSystem.OrderEvents).Select(stream => _shop.Database.StreamRangeAsync(stream))))
+        await _shop.WaitUntilSettledAsync();
+        var orders = (await Task.WhenAll(_shop.StreamsOf("events:order-paid").Select(stream => _shop.Database.StreamRangeAsync(stream))))
             .SelectMany(entries => entries).Count(e => $"{e["lines"]}".Contains($"\"{sku}\"", StringComparison.Ordinal));
         await _shop.WaitForUnitsSoldAsync(sku, orders);
         // Items from failed requests may stay reserved until their deadline has passed.

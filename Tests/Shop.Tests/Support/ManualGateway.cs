@@ -28,6 +28,15 @@ internal sealed class ManualGateway : IPaymentGateway
         return Task.FromResult<bool?>(IsPaid(orderId) ? true : null);
     }
 
+    public Task<bool?> GetResultAsync(string orderId, CancellationToken cancellationToken)
+    {
+        if (IsFailing)
+        {
+            throw new HttpRequestException("The response was lost.");
+        }
+        return Task.FromResult<bool?>(IsPaid(orderId) ? true : null);
+    }
+
     public Task RefundAsync(string orderId, CancellationToken cancellationToken)
     {
         Receive(Refunds, orderId);

@@ -27,6 +27,7 @@ public sealed class ShopSystem : IAsyncDisposable
     public const string OrderEvents = "events:order-placed";
     public const string Payments = "events:payments";
     public const string OverdueReservations = "events:reservation-overdue";
+    public const string Sales = "events:items-sold";
     public const string Mails = "email_stream";
 
     /// <summary>The time limit for each condition. It is long, because test machines are often busy.</summary>
@@ -34,7 +35,7 @@ public sealed class ShopSystem : IAsyncDisposable
 
     /// <summary>All streams. Handlers publish only to later ones in this list. A payment can request a refund in its own stream.</summary>
     public static readonly string[] Streams =
-        [OverdueReservations, OrderEvents, Payments, Payments, "events:order-paid", "events:order-ended", Mails];
+        [OverdueReservations, OrderEvents, Payments, Payments, "events:order-paid", "events:order-ended", Sales, Mails];
 
     private static int s_skus;
 
@@ -101,9 +102,11 @@ public sealed class ShopSystem : IAsyncDisposable
 
     /// <summary>Starts a shop without Redis. Its clock stands still until a test advances it.</summary>
     /// <param name="isManual">true if no payment arrives until the test triggers it.</param>
-    public static Task<ShopSystem> StartInMemoryAsync(bool isManual) => StartAsync(
+    /// <param name="settings">Additional environment variables for all services.</param>
+    public static Task<ShopSystem> StartInMemoryAsync(
+        bool isManual, params IEnumerable<KeyValuePair<string, string?>> settings) => StartAsync(
         // Shorter than the HTTP timeout, so that a test can let a reservation expire during a call to Inventory.Api.
-        new ShopSystem(null, "", [new("Reservations__UnplacedOrderTimeout", "00:00:05")])
+        new ShopSystem(null, "", [new("Reservations__UnplacedOrderTimeout", "00:00:05"), .. settings])
         {
             _memory = new(new FakeTimeProvider(DateTimeOffset.UtcNow)) { IdleTimeout = LongBound },
             _gateway = isManual ? new() : null,
@@ -231,7 +234,7 @@ public sealed class ShopSystem : IAsyncDisposable
     /// <summary>Lets the time for an order's payment pass. Returns false if the order has no such timer.</summary>
     public Task<bool> TimeOutPaymentAsync(string orderId) => TimeOutAsync(Payments, orderId, $"payment-overdue:{orderId}");
 
-    /// <summary>Lets the time for placing an order pass. Returns false if the reservation has no such timer.</summary>
+    /// <summary>Lets the time until a reservation's next reminder pass. Returns false if the reservation has no such timer.</summary>
     public Task<bool> TimeOutReservationAsync(string orderId, string sku)
         => TimeOutAsync(OverdueReservations, sku, $"reservation-overdue:{sku}/{orderId}");
 
@@ -259,6 +262,16 @@ public sealed class ShopSystem : IAsyncDisposable
     {
         using var response = await Orders.DeleteAsync($"/orders/{orderId}");
         Assert.Equal(HttpStatusCode.NoContent, response.StatusCode);
+    }
+
+    /// <summary>Runs the job that deletes old orders, as if some time had passed.</summary>
+    public Task DeleteOldOrdersAsync(TimeSpan later, TimeSpan? retentionPeriod = null)
+    {
+        var options = new AspireRedis.Orders.OrderOptions();
+        options.RetentionPeriod = retentionPeriod ?? options.RetentionPeriod;
+        var job = ActivatorUtilities.CreateInstance<AspireRedis.Orders.DeleteOldOrders>(
+            OrdersInstance.Get<IServiceProvider>(), Microsoft.Extensions.Options.Options.Create(options));
+        return job.RunAsync(new("delete-old-orders", null, DateTimeOffset.UtcNow + later), default);
     }
 
     public Task WaitForStatusAsync(string orderId, string status) => UntilAsync(
@@ -410,7 +423,7 @@ public sealed class ShopSystem : IAsyncDisposable
         Assert.True(refused.Count == 0, string.Join('\n', refused));
     }
 
-    private Partitions PartitionsOf(string stream) => stream == OverdueReservations ? Partitions.Products : Partitions.Orders;
+    private Partitions PartitionsOf(string stream) => stream is OverdueReservations or Sales ? Partitions.Products : Partitions.Orders;
 
     /// <summary>Waits until assertions hold. In memory, they must hold as soon as all work is done.</summary>
     private async Task UntilAsync(Func<Task> assertions, string what)
