@@ -10,13 +10,13 @@ public static class ShopContracts
     public static RedisCoordinationBuilder AddShopContracts(this RedisCoordinationBuilder redis, ShopPartitions partitions)
     {
         redis.Services.AddSingleton(partitions);
-        return redis.Configure(options => options.SerializerOptions.RespectRequiredConstructorParameters = true)
-            .Configure(options => options.SerializerOptions.RespectNullableAnnotations = true)
-            .ConfigureRecord<Recipient>(record => record.Partitions = partitions.Orders)
-            .ConfigureEvent<OrderPlaced>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, placed => placed.OrderId))
-            .ConfigureEvent<OrderPaid>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, paid => paid.OrderId))
-            .ConfigureEvent<OrderEnded>(e => (e.Partitions, e.PartitionKey) = (partitions.Orders, ended => ended.OrderId))
-            .ConfigureEvent<EmailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("email_stream", partitions.Orders, m => m.OrderId))
-            .ConfigureEvent<ReservationOverdue>(e => (e.Partitions, e.PartitionKey) = (partitions.Products, overdue => overdue.Sku));
+        redis.Partition(partitions.Orders)
+            .Record<Recipient>()
+            .Event<OrderPlaced>(placed => placed.OrderId)
+            .Event<OrderPaid>(paid => paid.OrderId)
+            .Event<OrderEnded>(ended => ended.OrderId)
+            .Event<EmailRequested>(email => email.OrderId, options => options.Stream = "email_stream");
+        redis.Partition(partitions.Products).Event<ReservationOverdue>(overdue => overdue.Sku);
+        return redis.Configure(options => options.SerializerOptions.RespectNullableAnnotations = true);
     }
 }

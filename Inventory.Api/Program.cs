@@ -12,13 +12,14 @@ builder.Services.AddOptions<ReservationOptions>().BindConfiguration("Reservation
 builder.Services.AddSingleton<Stock>().AddSingleton<ProductFeed>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
-builder.AddRedisCoordination().AddShopContracts(partitions)
-    .ConfigureRecord<Product>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<StockChange>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ReservedItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<UnpaidItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
-    .AddHandler<OrderPaid, Stock>("stock")
+var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+redis.Partition(partitions.Products)
+    .Record<Product>()
+    .Record<StockChange>()
+    .Record<ReservedItems>()
+    .Record<UnpaidItems>()
+    .Record<ProductSales>();
+redis.AddHandler<OrderPaid, Stock>("stock")
     .AddHandler<OrderEnded, Stock>("stock")
     .AddHandler<OrderPaid, SalesProjection>(SalesProjection.Group)
     .AddChannelHandler<ProductChanged, ProductFeed>();

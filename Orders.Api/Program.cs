@@ -15,13 +15,14 @@ builder.Services.AddSingleton<InventoryClient>().AddSingleton<OrderStore>().AddS
 builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
-builder.AddRedisCoordination().AddShopContracts(partitions)
-    .PartitionIdempotencyKeys(partitions.Orders)
-    .ConfigureRecord<Order>(record => record.Partitions = partitions.Orders)
-    .ConfigureRecord<SimulatedPayment>(record => record.Partitions = partitions.Orders)
-    .ConfigureEvent<PaymentResult>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
-    .ConfigureEvent<PaymentOverdue>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
-    .ConfigureEvent<RefundRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = ("events:payments", partitions.Orders, p => p.OrderId))
+var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+redis.Partition(partitions.Orders)
+    .Record<Order>()
+    .Record<SimulatedPayment>()
+    .Event<PaymentResult>(result => result.OrderId, options => options.Stream = "events:payments")
+    .Event<PaymentOverdue>(overdue => overdue.OrderId, options => options.Stream = "events:payments")
+    .Event<RefundRequested>(refund => refund.OrderId, options => options.Stream = "events:payments");
+redis.PartitionIdempotencyKeys(partitions.Orders)
     // The sales figures can be rebuilt from these events.
     .ConfigureEvent<OrderPaid>(e => e.RetentionPeriod = TimeSpan.FromDays(400))
     // If the payment gateway is unavailable, this group retries for more than two days.

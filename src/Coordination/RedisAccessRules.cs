@@ -33,7 +33,7 @@ public sealed class RedisAccessRules
     private RedisAccessRules((string, string)[] grants) => _grants = grants;
 
     /// <summary>Allows reading and changing records, and their indexes.</summary>
-    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordOptions.Name"/>.</param>
+    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.</param>
     public RedisAccessRules Records(params string[] names)
         => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
 
@@ -68,7 +68,7 @@ public sealed class RedisAccessRules
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules InspectsLocks(params string[] prefixes) => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
 
-    /// <summary>Allows <c>SCAN</c>, with which the page for operators finds locks. It reveals the names of all keys.</summary>
+    /// <summary>Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all keys.</summary>
     public RedisAccessRules ListsKeys() => new([.. _grants, ("+scan", "resetkeys")]);
 
     /// <summary>Allows running recurring jobs and leader services.</summary>

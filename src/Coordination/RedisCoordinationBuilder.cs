@@ -30,12 +30,41 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
-    /// <summary>Configures the name or the partitions of a record type. Types without settings need no call.</summary>
-    public RedisCoordinationBuilder ConfigureRecord<T>(Action<RecordOptions> configure)
+    /// <summary>Describes a record type, which is then checked when the host starts. Types without settings need no call.</summary>
+    public RedisCoordinationBuilder Record<T>(Action<RecordBuilder<T>> configure)
         where T : class
-        => ConfigureType(options => options.Records, typeof(T), configure);
+    {
+        ArgumentNullException.ThrowIfNull(configure);
+        return ConfigureType(options => options.Records, typeof(T), record => configure(new RecordBuilder<T>(record)));
+    }
 
-    /// <summary>Configures the stream, version, partitions or retention of an event type. Types without settings need no call.</summary>
+    /// <summary>Starts a list of the types that live in the same partitions. All other types are in the default partition.</summary>
+    /// <inheritdoc cref="Partitions(string, int)"/>
+    public PartitionBuilder Partition(string name, int count) => Partition(new Partitions(name, count));
+
+    /// <summary>Starts a list of the types that live in the same partitions. All other types are in the default partition.</summary>
+    public PartitionBuilder Partition(Partitions partitions)
+    {
+        ArgumentNullException.ThrowIfNull(partitions);
+        return new PartitionBuilder(this, partitions);
+    }
+
+    /// <summary>
+    /// Runs <see cref="IRedisStore.RewriteAsync"/> in the background, as a leader service. If its instance stops, another one continues.
+    /// Deploy this call only after all instances know the new version.
+    /// </summary>
+    /// <param name="name">The name of the leader service.</param>
+    /// <exception cref="ArgumentException">The name is empty or already used by another leader service.</exception>
+    public RedisCoordinationBuilder AddRewrite<T>(string name)
+        where T : class
+    {
+        var key = Key;
+        Services.TryAddKeyedScoped<RewriteService<T>>(
+            key, (provider, _) => ActivatorUtilities.CreateInstance<RewriteService<T>>(provider.Deployment(key)));
+        return AddLeaderService<RewriteService<T>>(name);
+    }
+
+    /// <summary>Configures the stream, version, order or retention of an event type. Types without settings need no call.</summary>
     public RedisCoordinationBuilder ConfigureEvent<T>(Action<EventOptions<T>> configure)
         where T : class
     {

@@ -24,7 +24,11 @@ public sealed class RedisCoordinationOptions
     /// Gets the JSON options of records, events and channel messages. By default, names are in camel case, fields are included, and enums
     /// are written as names. For source-generated JSON, add your context to <see cref="JsonSerializerOptions.TypeInfoResolverChain"/>.
     /// </summary>
-    public JsonSerializerOptions SerializerOptions { get; } = new(JsonSerializerDefaults.Web) { IncludeFields = true };
+    public JsonSerializerOptions SerializerOptions { get; } = new(JsonSerializerDefaults.Web)
+    {
+        IncludeFields = true,
+        NumberHandling = JsonNumberHandling.Strict,
+    };
 
     internal Action<StackExchange.Redis.ConfigurationOptions>? ConfigureConnection { get; set; }
 

@@ -123,7 +123,7 @@ internal sealed class MemoryState
         layout.ThrowIfOther(Layouts.GetValueOrDefault(layout.Name));
         if (store)
         {
-            Layouts[layout.Name] = layout.Text;
+            Layouts.TryAdd(layout.Name, layout.Text);
         }
     }
 

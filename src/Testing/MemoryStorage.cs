@@ -39,6 +39,10 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
             return (descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order)).Take(count).ToArray();
         }, cancellationToken);
 
+    public IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken)
+        => state.Read(() => state.Records.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)).ToList())
+            .Chunk(200).ToAsyncEnumerable();
+
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
     {
         state.Change(() => state.EnsureLayout(layout, store));
@@ -61,9 +65,13 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         return state.RunTransactionsTwice && commit.IsFirstRun ? new([nameof(state.RunTransactionsTwice)]) : new(
         [
             .. commit.Reads.Where(read => state.ValueOf(read.Key).Version != read.Value).Select(read => read.Key),
+            .. commit.Shapes.Where(check => HasOtherShape(check.Key, check.Value)).Select(check => check.Key),
             .. commit.FreeLocks.Where(name => state.Leases.Of(LeaseKeys.Of(name).Lease!).Any()),
         ]);
     }
+
+    private bool HasOtherShape(string key, string shape)
+        => StoredRecord.Parse(key, state.ValueOf(key).Value) is { } stored && stored.Shape != shape;
 
     private bool Changes(Commit commit, Type type)
         => (records.Find(type) is { } record
@@ -83,6 +91,9 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
                 break;
             case Change.Expire expiry:
                 state.Expire(expiry.Key, expiry.TimeToLive);
+                break;
+            case Change.Write { KeepsTimeToLive: true } write when state.ValueOf(write.Key).Value is not null:
+                state.Records[write.Key] = (write.Stored, state.Records[write.Key].ExpiresAt);
                 break;
             case Change.Write write:
                 var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;

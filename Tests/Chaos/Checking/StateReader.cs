@@ -112,7 +112,7 @@ internal sealed class StateReader : IAsyncDisposable
                 // SCAN may return a key that has expired since, or return a key twice while its slot is being moved.
                 foreach (var (key, value) in page.Zip(values).Where(found => !found.Second.IsNull))
                 {
-                    all[$"{key}".Split("}:", 2)[1]] = JsonSerializer.Deserialize<T>($"{value}".Split(' ', 2)[1], s_json)!;
+                    all[$"{key}".Split("}:", 2)[1]] = JsonSerializer.Deserialize<T>($"{value}".Split('\n', 2)[1], s_json)!;
                 }
             }
         }

@@ -33,7 +33,7 @@ internal static class RequestSnippets
     public static void Configure(RedisCoordinationBuilder redis, Partitions orders)
     {
         #region partitions
-        redis.PartitionIdempotencyKeys(orders).ConfigureRecord<Order>(record => record.Partitions = orders);
+        redis.PartitionIdempotencyKeys(orders).Partition(orders).Record<Order>();
         #endregion
     }
 

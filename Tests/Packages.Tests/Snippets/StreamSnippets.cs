@@ -35,15 +35,15 @@ internal static class StreamSnippets
     public static void Configure(RedisCoordinationBuilder redis)
     {
         #region partitions
-        var orders = new Partitions("orders", 16);
-        redis.ConfigureEvent<OrderPlaced>(placed => (placed.Partitions, placed.PartitionKey) = (orders, order => order.OrderId));
+        redis.Partition("orders", 16).Event<OrderPlaced>(placed => placed.OrderId);
         #endregion
         #region add-batches
         redis.AddBatchHandler<OrderPlaced, Revenue>("revenue");
         #endregion
         #region shared-stream
-        redis.ConfigureEvent<OrderPlaced>(placed => (placed.Stream, placed.OrderingKey) = ("events:orders", order => order.OrderId))
-            .ConfigureEvent<OrderPaid>(paid => (paid.Stream, paid.OrderingKey) = ("events:orders", order => order.OrderId));
+        redis.Partition("orders", 16)
+            .Event<OrderPlaced>(placed => placed.OrderId, options => options.Stream = "events:orders")
+            .Event<OrderPaid>(paid => paid.OrderId, options => options.Stream = "events:orders");
         #endregion
         #region upcasting
         redis.ConfigureEvent<OrderPlaced>(placed =>

@@ -50,9 +50,9 @@ internal static class TransactionSnippets
 
         #region settings
         var accounts = new Partitions("accounts", 16);
-        builder.AddRedisCoordination()
-            .ConfigureRecord<Account>(record => record.Partitions = accounts)
-            .ConfigureEvent<MoneySent>(sent => (sent.Partitions, sent.PartitionKey) = (accounts, money => money.From));
+        builder.AddRedisCoordination().Partition(accounts)
+            .Record<Account>()
+            .Event<MoneySent>(sent => sent.From);
         #endregion
     }
 

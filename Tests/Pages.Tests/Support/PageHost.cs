@@ -57,8 +57,9 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
-        builder.AddRedisCoordination()
-            .ConfigureEvent<MailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = (mails, new("orders", 4), mail => mail.OrderId))
+        var coordination = builder.AddRedisCoordination();
+        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails);
+        coordination
             .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");

@@ -9,7 +9,7 @@ namespace AspireRedis.Puppet.StreamWorkers;
 public sealed record Progress(int Count = 0, int? FirstWrong = null)
 {
     /// <summary>Puts the records into the partitions of a stream.</summary>
-    public static void Configure(RecordOptions options, string stream, Partitions? partitions)
+    internal static void Configure(RecordOptions options, string stream, Partitions? partitions)
         => (options.Name, options.Partitions) = ($"progress-{stream.Trim('{', '}')}", partitions);
 
     public static Task AdvanceAsync(EventContext context, Numbered message, CancellationToken cancellationToken)

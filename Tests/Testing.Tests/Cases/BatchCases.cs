@@ -208,7 +208,7 @@ public abstract class BatchCases : TestHosts
         => StartAsync(redis =>
         {
             redis.Services.AddSingleton(this);
-            redis.ConfigureRecord<Account>(record => record.Partitions = accounts)
+            redis.Record<Account>(record => record.Options.Partitions = accounts)
                 .ConfigureEvent<Credited>(events => events.OrderingKey = credit => credit.AccountId)
                 .ConfigureEvent<Audited>(events => events.Stream = Stream)
                 .AddHandler<Audited, Bank>("bank", group => group.RetryDelay = TimeSpan.FromMilliseconds(1))

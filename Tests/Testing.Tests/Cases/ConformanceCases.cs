@@ -75,7 +75,7 @@ public abstract class ConformanceCases : TestHosts
     {
         await StartAsync();
         await CreditAsync();
-        var other = await StartAsync(redis => redis.ConfigureRecord<Account>(record => record.Partitions = new("accounts", 4)));
+        var other = await StartAsync(redis => redis.Record<Account>(record => record.Options.Partitions = new("accounts", 4)));
 
         await Assert.ThrowsAsync<PartitionException>(() => CreditAsync(other.Services.GetRequiredService<IRedisStore>()));
     }

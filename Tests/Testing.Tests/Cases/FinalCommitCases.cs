@@ -375,7 +375,7 @@ public abstract class FinalCommitCases : TestHosts
     private RedisCoordinationBuilder Configure(RedisCoordinationBuilder redis, bool isElsewhere)
     {
         redis.Services.AddSingleton(this);
-        return redis.ConfigureRecord<Account>(record => record.Partitions = isElsewhere ? s_accounts : null);
+        return redis.Record<Account>(record => record.Options.Partitions = isElsewhere ? s_accounts : null);
     }
 
     private Task<IHost> StartBankAsync(bool isElsewhere)

@@ -115,7 +115,7 @@ public abstract class OnceCases : IAsyncLifetime
             builder.WebHost.UseTestServer();
             builder.Services.AddRouting().AddSingleton(this);
             var redis = builder.AddRedisCoordination()
-                .ConfigureRecord<Ledger>(ledger => ledger.Partitions = Ledger.Partitions)
+                .Record<Ledger>(ledger => ledger.Options.Partitions = Ledger.Partitions)
                 .ConfigureEvent<Requested>(events => events.Stream = s_stream);
             if (number > 0)
             {

@@ -66,7 +66,7 @@ public sealed class ProvokedFaultTests : TestHosts
                 Store.TransactAsync(tx => AddOneAsync(tx, "repeatable"), new() { IsRepeatable = true }, token));
             await NoteFailureAsync("final", context.CommitAsync(tx => AddOneAsync(tx, "final"), token));
         };
-        await StartAsync(redis => redis.ConfigureRecord<Account>(record => record.Partitions = writesToOtherPartition ? s_four : null)
+        await StartAsync(redis => redis.Record<Account>(record => record.Options.Partitions = writesToOtherPartition ? s_four : null)
             .AddHandler<Credited, Handler>("bank", group => group.MaxDeliveries = 1));
         _redis.FailAfterEachWrite = true;
 

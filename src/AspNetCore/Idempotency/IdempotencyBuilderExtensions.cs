@@ -15,11 +15,11 @@ public static class IdempotencyBuilderExtensions
     public static RedisCoordinationBuilder PartitionIdempotencyKeys(this RedisCoordinationBuilder redis, Partitions? partitions)
     {
         ArgumentNullException.ThrowIfNull(redis);
-        return redis.ConfigureRecord<IdempotencyClaim>(record =>
+        return redis.Record<IdempotencyClaim>(record =>
         {
             // A record type has the same partitions in all applications, but each application chooses those of its own keys.
-            record.Name = partitions is null ? null : $"idempotency-claim:{partitions.Name}";
-            record.Partitions = partitions;
+            record.Options.Name = partitions is null ? null : $"idempotency-claim:{partitions.Name}";
+            record.Options.Partitions = partitions;
         });
     }
 }

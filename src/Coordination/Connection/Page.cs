@@ -1,7 +1,14 @@
+using System.Text.Json.Serialization;
+
 namespace AspireRedis.Coordination;
 
 /// <summary>A part of a long list.</summary>
 /// <typeparam name="T">The type of the items.</typeparam>
 /// <param name="Items">The items.</param>
 /// <param name="Next">The cursor for the next page; null on the last page.</param>
-public sealed record Page<T>(IReadOnlyList<T> Items, string? Next);
+public sealed record Page<T>(IReadOnlyList<T> Items, string? Next)
+{
+    /// <summary>Gets the ids of the records that belong on this page, but that this code cannot read. The log has the reasons.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string> UnreadableIds { get; init; } = [];
+}

@@ -15,12 +15,17 @@ public interface IRedisTransaction
     Task<T?> GetAsync<T>(string id)
         where T : class;
 
-    /// <summary>Creates or replaces a record.</summary>
+    /// <summary>Creates or replaces a record. Stored properties that this code does not know are kept.</summary>
+    /// <remarks>
+    /// If the stored record is unreadable or has a newer version, the transaction fails with an <see cref="InvalidDataException"/>.
+    /// To replace such a record completely, call <see cref="Delete"/> first.
+    /// </remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>
     /// <param name="timeToLive">
-    /// The time after which Redis deletes the record. Null keeps it for ever, also if it had a time before.
+    /// The time after which Redis deletes the record. Null keeps its current time, and <see cref="Timeout.InfiniteTimeSpan"/> removes it.
     /// </param>
+    /// <exception cref="InvalidOperationException">JSON cannot restore the type, or its name belongs to another class.</exception>
     [SuppressMessage("Naming", "CA1716", Justification = "The usual term. It is a keyword only in Visual Basic, which can escape it.")]
     void Set<T>(string id, T value, TimeSpan? timeToLive = null)
         where T : class;

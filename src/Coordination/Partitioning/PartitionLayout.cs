@@ -8,7 +8,9 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="name">The name of the stream or record type.</param>
 /// <param name="partitions">The partitions; null for the default partition.</param>
-internal sealed class PartitionLayout(string name, Partitions? partitions)
+/// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
+/// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
+internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -25,7 +27,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
     public string Name => name;
 
     /// <summary>Gets the description that is stored.</summary>
-    public string Text => _text;
+    public string Text => type is null ? _text : $"{_text}\t{type}";
 
     public Partitions? Partitions => partitions;
 
@@ -41,11 +43,22 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
         => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
 
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
+    /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
     {
-        if (stored is not null && stored != _text)
+        if (stored is null)
         {
-            throw new PartitionException($"'{name}' has {stored} in Redis, but this process uses {_text}. Configure the same partitions "
+            return;
+        }
+        var parts = stored.Split('\t');
+        if (type is not null && !isNamed && parts is [_, var owner] && owner != type.ToString())
+        {
+            throw new InvalidOperationException($"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
+                + "Configure a Name: another one for separate data, or the same one if the class has moved or shares the data.");
+        }
+        if (parts[0] != _text)
+        {
+            throw new PartitionException($"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
                 + "in every service. To change them, use a new name.");
         }
     }
@@ -55,7 +68,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions)
         RedisKey key = $"{name}:partitions";
         // A standby region rejects scripts, but must still serve reads.
         var stored = store
-            ? (string?)await deployment.EvaluateAsync(s_store, [key], [_text], cancellationToken).AsReadAsync().ConfigureAwait(false)
+            ? (string?)await deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken).AsReadAsync().ConfigureAwait(false)
             : (string?)await deployment.RunAsync(
                 key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
                 .AsReadAsync().ConfigureAwait(false);

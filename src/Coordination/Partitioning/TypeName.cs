@@ -18,6 +18,15 @@ internal static class TypeName
             ? throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.") : name;
     }
 
+    /// <exception cref="InvalidOperationException">A derived type has settings, which only the root of its hierarchy can have.</exception>
+    public static void ThrowIfNotRoot(Type configured, Type root)
+    {
+        if (configured != root)
+        {
+            throw new InvalidOperationException($"{configured} is stored as its base type {root}. Configure that type instead.");
+        }
+    }
+
     /// <summary>Returns the exception for two types that would read each other's data.</summary>
     public static InvalidOperationException Clash(string name, Type one, Type other)
         => new($"The types {one} and {other} both have the name '{name}'. Configure another Name for one of them.");

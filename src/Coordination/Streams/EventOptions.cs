@@ -10,6 +10,7 @@ public class EventOptions
 
     /// <summary>
     /// Gets or sets the name that is stored with each event. The default is the type's name in kebab case, such as <c>order-placed</c>.
+    /// Set it before you rename or move the class, or if publishers and handlers have classes of their own.
     /// </summary>
     public string? Name { get; set; }
 
@@ -26,12 +27,6 @@ public class EventOptions
     public int Version { get; set; } = 1;
 
     /// <summary>
-    /// Gets or sets the partitions of the stream, which require <see cref="EventOptions{T}.PartitionKey"/>. The default is null, which
-    /// means the default partition.
-    /// </summary>
-    public Partitions? Partitions { get; set; }
-
-    /// <summary>
     /// Gets or sets how long the stream keeps events that every group has handled. The default is null, which means 7 days unless the
     /// deployment has another default. <see cref="TimeSpan.MaxValue"/> keeps them for ever. Set it in the service that publishes.
     /// </summary>
@@ -39,6 +34,8 @@ public class EventOptions
 
     /// <summary>Gets or sets how long dead letters are kept. The default is null, which keeps them until they are deleted.</summary>
     public TimeSpan? DeadLetterRetentionPeriod { get; set; }
+
+    internal Partitions? Partitions { get; set; }
 
     internal virtual Func<object, string?>? PartitionKeyOf => null;
 
@@ -52,18 +49,17 @@ public class EventOptions
 public sealed class EventOptions<T> : EventOptions
     where T : class
 {
-    /// <summary>Gets or sets the function that returns the key, such as an order id, that selects an event's partition.</summary>
-    public Func<T, string>? PartitionKey { get; set; }
-
     /// <summary>
     /// Gets or sets the function that returns an event's ordering key. Events with the same key are handled one after another, even if one
-    /// must be retried. The default is null, which uses <see cref="PartitionKey"/>. Events without any key are handled in no fixed order.
+    /// must be retried. The default is null, which uses the partition key. Events without any key are handled in no fixed order.
     /// </summary>
     /// <remarks>
     /// With two or more partitions, only one instance reads each partition, so the order holds for the whole group. Otherwise, each
     /// instance orders only the events that it has read.
     /// </remarks>
     public Func<T, string?>? OrderingKey { get; set; }
+
+    internal Func<T, string>? PartitionKey { get; set; }
 
     internal override Func<object, string?>? PartitionKeyOf => PartitionKey is { } key ? value => key((T)value) : null;
 

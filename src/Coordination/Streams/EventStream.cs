@@ -5,10 +5,10 @@ internal sealed class EventStream
 {
     private volatile bool _isOwned;
 
-    public EventStream(string name, Partitions? partitions)
+    public EventStream(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
     {
         Name = name;
-        Layout = new PartitionLayout(name, partitions);
+        Layout = new PartitionLayout(name, partitions, type, isNamed);
         Parts = partitions is null ? [new StreamPart(HashTag.OrDefault(name), name, null)]
             : [.. Layout.Tags.Select((tag, number) => new StreamPart($"{name}:{tag}", name, partitions.Count > 1 ? number : null))];
     }

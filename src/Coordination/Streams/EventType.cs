@@ -7,6 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Converts the events of one type to stream entries and back. Immutable and safe for concurrent use.</summary>
 internal sealed class EventType
 {
+    private readonly Schema _schema;
     private readonly EventEncoding _encoding;
     private readonly Func<object, string?>? _partitionKeyOf;
     private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier;
@@ -14,19 +15,20 @@ internal sealed class EventType
     /// <exception cref="InvalidOperationException">An option is invalid.</exception>
     public EventType(Type type, EventOptions options, EventStream stream, JsonSerializerOptions json)
     {
-        (Type, Name, Version, Stream) = (type, TypeName.Of(type, options.Name), options.Version, stream);
-        (_partitionKeyOf, OrderingKeyOf) = (options.PartitionKeyOf, options.OrderingKeyOf);
-        if (options.Partitions is not null && _partitionKeyOf is null)
-        {
-            throw new InvalidOperationException($"The event {type} has Partitions, so it also needs a PartitionKey.");
-        }
+        Type = type;
+        Name = TypeName.Of(type, options.Name);
+        Version = options.Version;
+        Stream = stream;
+        _partitionKeyOf = options.PartitionKeyOf;
+        OrderingKeyOf = options.OrderingKeyOf;
         if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
         {
             throw new InvalidOperationException($"The Version of the event {type} must be at least 1, and above each version in Upcast.");
         }
-        _encoding = new EventEncoding(Name, json.GetTypeInfo(type));
+        _schema = new Schema(type, json);
+        _encoding = new EventEncoding(Name, _schema.Json);
         _earlier = options.Upcasts.ToDictionary(
-            earlier => earlier.Key, earlier => (new EventEncoding(Name, json.GetTypeInfo(earlier.Value.Type)), earlier.Value.Upcast));
+            earlier => earlier.Key, earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
     }
 
     public Type Type { get; }
@@ -56,6 +58,7 @@ internal sealed class EventType
     public RedisValue[] Encode(
         object value, string eventId, DateTimeOffset occurredAt, IReadOnlyDictionary<string, string>? headers, Activity? span)
     {
+        _schema.CheckFirstValue(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         StreamFields.AddHeaders(fields, headers);

@@ -17,8 +17,14 @@ internal sealed class EventTypes
     public EventTypes(
         IReadOnlyDictionary<Type, EventOptions> configured, JsonSerializerOptions json, TimeSpan retentionPeriod, IEnumerable<Type> handled)
     {
-        (_configured, _json, _retentionPeriod) = (configured, json, retentionPeriod);
-        foreach (var type in configured.Keys.Concat(handled))
+        _configured = configured;
+        _json = StoredJson.From(json);
+        _retentionPeriod = retentionPeriod;
+        foreach (var type in configured.Keys)
+        {
+            TypeName.ThrowIfNotRoot(type, Of(type).Type);
+        }
+        foreach (var type in handled)
         {
             Of(type);
         }
@@ -27,7 +33,7 @@ internal sealed class EventTypes
     /// <summary>Gets the streams that were configured, handled or used so far.</summary>
     public IEnumerable<EventStream> Streams => _streams.Values;
 
-    /// <summary>Returns the description of a type. A type without options belongs to its nearest base class that has some.</summary>
+    /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
     public EventType Of(Type type) => _types.TryGetValue(type, out var known) ? known : Add(type);
 
     /// <summary>Returns the description of a type; null if this process has not used it as an event.</summary>
@@ -56,12 +62,13 @@ internal sealed class EventTypes
     {
         lock (_lock)
         {
-            var declared = type;
-            while (declared is not null && !_configured.ContainsKey(declared))
+            var declared = StoredJson.RootOf(type, _json);
+            var concreteBase = Reflected.AncestorsOf(declared).FirstOrDefault(ancestor => !ancestor.IsAbstract);
+            if (concreteBase is not null && !_configured.ContainsKey(declared))
             {
-                declared = declared.BaseType;
+                throw new InvalidOperationException($"Handlers of {concreteBase} would never get the event {declared}. List it there "
+                    + "with [JsonDerivedType], or give it a stream of its own with ConfigureEvent.");
             }
-            declared ??= type;
             if (!_types.TryGetValue(declared, out var added))
             {
                 var options = _configured.GetValueOrDefault(declared) ?? new EventOptions();
@@ -87,7 +94,8 @@ internal sealed class EventTypes
             throw new InvalidOperationException($"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
         }
         var sharing = _configured.Where(other => StreamNameOf(other.Key, other.Value) == name).Select(other => other.Value).ToList();
-        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions)
+        var isNamed = (options.Name ?? options.Stream) is not null;
+        var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, type, isNamed)
         {
             IsShared = sharing.Exists(other => other.Stream is not null),
             IsOwned = sharing.Exists(other => (other.RetentionPeriod ?? other.DeadLetterRetentionPeriod) is not null),

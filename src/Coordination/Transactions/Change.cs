@@ -12,7 +12,11 @@ namespace AspireRedis.Coordination;
 internal abstract record Change(string Key)
 {
     /// <summary>Replaces a key or a <see cref="HashField"/>. A null value deletes a key.</summary>
-    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key);
+    public sealed record Write(string Key, StoredValue Stored, TimeSpan? TimeToLive) : Change(Key)
+    {
+        /// <summary>Gets a value indicating whether an existing key keeps its time to live.</summary>
+        public bool KeepsTimeToLive { get; init; }
+    }
 
     /// <summary>Appends an event to a stream. The readers of a partition do not block, so a message must wake them.</summary>
     public sealed record Append(string Key, RedisValue[] Fields, bool IsPartition) : Change(Key);

@@ -19,6 +19,9 @@ internal sealed class Commit
     /// <summary>Gets the version that each key must still have.</summary>
     public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Gets the <see cref="StoredRecord.Shape"/> that each record must have, if it exists. These records were not read.</summary>
+    public Dictionary<string, string> Shapes { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Gets the last write to each key.</summary>
     public Dictionary<string, Change.Write> Writes { get; } = new(StringComparer.Ordinal);
 

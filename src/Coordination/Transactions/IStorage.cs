@@ -13,6 +13,9 @@ internal interface IStorage
     /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
     Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken);
 
+    /// <summary>Returns the keys of strings that start with a prefix, in batches. A key can appear twice.</summary>
+    IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken);
+
     /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
     ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);
 

@@ -1,10 +1,11 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using System.Text;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Stores each record as a Redis string: its version, a space, and its JSON.</summary>
+/// <summary>Stores each record as a Redis string: its version, a space, and a <see cref="StoredRecord"/>.</summary>
 internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults) : IStorage
 {
     private const int HeaderLength = StoredValue.VersionLength + 1;
@@ -48,7 +49,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             leases[failed[0]].Lose();
             return new CommitOutcome([], commit.Leases[failed[0]]);
         }
-        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks];
+        string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks, .. commit.Shapes.Keys];
         return new CommitOutcome(Array.ConvertAll(failed, check => checkedNames[check - leases.Count]));
     }
 
@@ -59,6 +60,25 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             s_list, [key], after is null ? [count, descending] : [count, descending, after.Score, after.Id], cancellationToken)
             .AsReadAsync().ConfigureAwait(false))!;
         return [.. reply.Chunk(2).Select(entry => new IndexEntry((double)entry[1], entry[0]!))];
+    }
+
+    public async IAsyncEnumerable<string[]> ScanAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var pattern = string.Concat(prefix.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}")) + "*";
+        foreach (var primary in deployment.Primaries)
+        {
+            var cursor = "0";
+            do
+            {
+                object[] arguments = [cursor, "MATCH", pattern, "COUNT", 200, "TYPE", "string"];
+                var reply = await primary.RunAsync(
+                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+                    .AsReadAsync().ConfigureAwait(false);
+                cursor = (string)reply[0]!;
+                yield return (string[])reply[1]!;
+            }
+            while (cursor != "0");
+        }
     }
 
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
@@ -120,6 +140,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             call.Add("free", keys.Lease);
             call.Keys.Add(keys.Queue);
         }
+        foreach (var (key, shape) in commit.Shapes)
+        {
+            call.Add("shaped", key, shape);
+        }
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
             Add(call, change);
@@ -136,6 +160,11 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 if (HashField.Parse(write.Key) is { } field)
                 {
                     call.Add("HSET", field.Key, field.Name, text);
+                    break;
+                }
+                if (write.KeepsTimeToLive)
+                {
+                    call.Add("SET", write.Key, text, "KEEPTTL");
                     break;
                 }
                 call.Add("SET", write.Key, write.TimeToLive is { } time ? [text, "PX", Milliseconds(time)] : [text]);

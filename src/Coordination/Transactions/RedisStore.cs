@@ -97,10 +97,30 @@ internal sealed class RedisStore(
             tag => storage.ListAsync(type.IndexKeyOf(index, tag), after, count + 1, descending, cancellationToken))).ConfigureAwait(false))
             .SelectMany(entries => entries).ToList();
         var page = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(count).ToList();
-        var values = await Task.WhenAll(page.Select(entry => GetListedAsync<T>(index, entry.Id, cancellationToken))).ConfigureAwait(false);
-        return new([.. page.Zip(values, (entry, value) => KeyValuePair.Create(entry.Id, value!)).Where(item => item.Value is not null)],
-            found.Count > count ? page[^1].ToCursor() : null);
+        var reads = page.ConvertAll(entry => (entry.Id, Task: GetListedAsync<T>(index, entry.Id, cancellationToken).Observed()));
+        List<KeyValuePair<string, T>> items = [];
+        List<string> unreadable = [];
+        foreach (var (id, read) in reads)
+        {
+            try
+            {
+                if (await read.ConfigureAwait(false) is { } value)
+                {
+                    items.Add(new(id, value));
+                }
+            }
+            catch (InvalidDataException e)
+            {
+                logger.LogWarning(e, "The unreadable record {Id} was left out of a page of the index {Index}.", id, index);
+                unreadable.Add(id);
+            }
+        }
+        return new(items, found.Count > count ? page[^1].ToCursor() : null) { UnreadableIds = unreadable };
     }
+
+    public Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
+        where T : class
+        => new RecordRewriter<T>(this, logger).RunAsync(cancellationToken);
 
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
         => storage.DefaultDurabilityAsync(cancellationToken);

@@ -31,6 +31,9 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     /// <summary>Gets the partitions of the types that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
+    /// <summary>Gets the last <c>Set</c> or <c>Delete</c> of each record, by key.</summary>
+    public Dictionary<string, RecordWrite> RecordWrites { get; } = new(StringComparer.Ordinal);
+
     public bool HasChanges => commit.HasChanges;
 
     /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
@@ -55,19 +58,20 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value);
-        if (timeToLive is { } time)
+        if (timeToLive is { } time && time != Timeout.InfiniteTimeSpan)
         {
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
         }
         var type = store.Records.Of<T>();
-        WriteRecord(type, type.KeyOf(id), type.Serialize(value), timeToLive);
+        type.Schema.CheckFirstValue(value);
+        WriteRecord(new RecordWrite(type, id, type.Schema.Serialize(value), timeToLive));
     }
 
     public void Delete<T>(string id)
         where T : class
     {
         var type = store.Records.Of<T>();
-        WriteRecord(type, type.KeyOf(id), null, null);
+        WriteRecord(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
     }
 
     public void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
@@ -153,6 +157,12 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
                 return own.Stored.Value;
             }
         }
+        return await ReadStoredAsync(key).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the value that a key had before this transaction.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadStoredAsync(string key)
+    {
         var stored = await cache.GetAsync(key).ConfigureAwait(false);
         lock (_lock)
         {
@@ -190,10 +200,37 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
+    /// <summary>Combines each written record with the stored one. Call this after the function has returned.</summary>
+    /// <exception cref="InvalidDataException">A write would lose a part of the stored record.</exception>
+    public async ValueTask CompleteRecordsAsync()
+    {
+        List<KeyValuePair<string, RecordWrite>> toRead = [];
+        lock (_lock)
+        {
+            foreach (var (key, write) in RecordWrites)
+            {
+                if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && !cache.Contains(key))
+                {
+                    // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
+                    commit.Shapes[key] = write.Type.Shape;
+                    continue;
+                }
+                Prefetch(key);
+                toRead.Add(new(key, write));
+            }
+        }
+        foreach (var (key, write) in toRead)
+        {
+            await CompleteAsync(key, write).ConfigureAwait(false);
+        }
+    }
+
     public void DiscardChanges()
     {
         lock (_lock)
         {
+            RecordWrites.Clear();
+            commit.Shapes.Clear();
             commit.Writes.Clear();
             commit.Changes.Clear();
             Layouts.Clear();
@@ -272,13 +309,37 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Layout);
     }
 
-    private void WriteRecord(RecordType type, string key, byte[]? value, TimeSpan? timeToLive)
+    private void WriteRecord(RecordWrite write)
     {
+        var key = write.Type.KeyOf(write.Id);
         lock (_lock)
         {
-            Write(key, value, timeToLive);
+            if (RecordWrites.TryGetValue(key, out var before))
+            {
+                var followsDelete = before.FollowsDelete || before.Json is null;
+                write = write with { TimeToLive = write.TimeToLive ?? before.TimeToLive, FollowsDelete = followsDelete };
+            }
+            Store(key, write, earlier: null, memberships: "");
+            RecordWrites[key] = write;
             commit.Records.Add(key);
-            Layouts.Add(type.Layout);
+            Layouts.Add(write.Type.Layout);
+        }
+    }
+
+    private async ValueTask CompleteAsync(string key, RecordWrite write)
+    {
+        var earlier = StoredRecord.Parse(key, await ReadStoredAsync(key).ConfigureAwait(false));
+        var memberships = earlier?.Memberships ?? "";
+        Store(key, write, earlier, memberships);
+    }
+
+    private void Store(string key, RecordWrite write, StoredRecord? earlier, string memberships)
+    {
+        var value = write.Type.Encode(write, earlier, memberships);
+        lock (_lock)
+        {
+            Write(key, value, write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive);
+            commit.Writes[key] = commit.Writes[key] with { KeepsTimeToLive = write.TimeToLive is null };
         }
     }
 
@@ -311,8 +372,8 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
         else if (HashTag.Of(key) != Partition)
         {
-            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Give their "
-                + "types the same Partitions and partition key, or use two transactions.");
+            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Add their "
+                + "types to one Partition(...) and use the same partition key, or use two transactions.");
         }
         if (AllowedPartition is not null && Partition != AllowedPartition)
         {

@@ -326,6 +326,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
     /// <summary>Adds what the library itself must check and write.</summary>
     private async Task FinishAsync(Transaction transaction)
     {
+        await transaction.CompleteRecordsAsync().ConfigureAwait(false);
         var commit = transaction.Commit;
         if (commit.Writes.Count + commit.Changes.Count > MaxChanges)
         {

@@ -55,6 +55,9 @@ local function commit(next_key, at, last_argument)
       if versions[key] ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'unchanged-field' then
       if string.sub(redis.call('HGET', key, ARGV[from]) or '', 1, 16) ~= ARGV[from + 1] then failed[#failed + 1] = number end
+    elseif name == 'shaped' then
+      local shape = redis.call('GETRANGE', key, 17, 24)
+      if shape ~= '' and shape ~= ARGV[from] then failed[#failed + 1] = number end
     elseif name == 'free' then
       -- The second key is the lock's queue.
       if redis.call('EXISTS', key, KEYS[next_key]) > 0 then failed[#failed + 1] = number end

@@ -68,13 +68,13 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChan
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddSingleton(deployment).AddSingleton(this).AddRedisCoordinationCore()
-            .ConfigureRecord<Counter>(record => record.Name = _name)
+            .Record<Counter>(record => record.Name(_name))
             .ConfigureEvent<Happened>(events => events.Stream = _name)
             .ConfigureChannel<Said>(channel => channel.Name = _name)
             .ConfigureChannel<SaidInShard>(channel => (channel.Name, channel.Sharded) = ($"{_name}-sharded", true))
             .AddHandler<Happened, FeatureTrial>(_name)
-            .ConfigureRecord<RecurringJobState>(record => record.Name = $"{_name}-job")
-            .ConfigureRecord<RecurringJobDeclaration>(record => record.Name = $"{_name}-declaration")
+            .Record<RecurringJobState>(record => record.Name($"{_name}-job"))
+            .Record<RecurringJobDeclaration>(record => record.Name($"{_name}-declaration"))
             .AddRecurringJob<FeatureTrial>(_name, "* * * * * *");
         return builder.Build();
     }

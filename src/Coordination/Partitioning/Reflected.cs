@@ -1,0 +1,44 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Reflection;
+using System.Text.Json.Serialization;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Finds the base types and the state of an application's type.</summary>
+[UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that was trimmed holds no state.")]
+internal static class Reflected
+{
+    private const BindingFlags Declared = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+
+    public static bool IsOfFramework(Type type) => $"{type.Namespace}.".StartsWith("System.", StringComparison.Ordinal);
+
+    /// <summary>Returns the base classes and interfaces that the application has declared.</summary>
+    public static IEnumerable<Type> AncestorsOf(Type type)
+        => WithBaseClasses(type).Skip(1).Concat(type.GetInterfaces()).Where(ancestor => !IsOfFramework(ancestor));
+
+    public static IEnumerable<Type> WithBaseClasses(Type type)
+    {
+        for (var current = type; current is not null; current = current.BaseType)
+        {
+            yield return current;
+        }
+    }
+
+    /// <summary>Returns the fields that a class declares, except for events and those with <c>[JsonIgnore]</c>.</summary>
+    public static IEnumerable<FieldInfo> StateOf(Type type)
+    {
+        var ignored = type.GetMembers(Declared)
+            .Where(member => member.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always)
+            .Select(member => PlainName(member.Name))
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+        return type.GetFields(Declared)
+            .Where(field => !field.FieldType.IsAssignableTo(typeof(Delegate)) && !ignored.Contains(PlainName(field.Name)));
+    }
+
+    /// <summary>Returns the name of a member without the affixes of private and compiler-generated fields.</summary>
+    public static string PlainName(string name)
+    {
+        var plain = name.TrimStart('<').Split('>')[0];
+        return plain.StartsWith("m_", StringComparison.Ordinal) ? plain[2..] : plain.TrimStart('_');
+    }
+}

@@ -1,0 +1,166 @@
+using System.Reflection;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>A type whose values JSON can restore completely. Safe for concurrent use.</summary>
+internal sealed class Schema
+{
+    private readonly HashSet<Type> _checked = [];
+    private readonly StringBuilder _description = new();
+    private volatile bool _hasRestored;
+
+    /// <param name="type">The type of a record or an event.</param>
+    /// <param name="options">The result of <see cref="StoredJson.From"/>.</param>
+    /// <exception cref="InvalidOperationException">JSON cannot restore the type.</exception>
+    public Schema(Type type, JsonSerializerOptions options)
+    {
+        Json = options.GetTypeInfo(type);
+        Check(type, type.Name);
+        Description = _description.ToString();
+    }
+
+    public JsonTypeInfo Json { get; }
+
+    /// <summary>Gets a text that differs between two versions of the type if they may store different properties.</summary>
+    public string Description { get; }
+
+    public byte[] Serialize(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Json);
+
+    public object Deserialize(ReadOnlyMemory<byte> json)
+        => JsonSerializer.Deserialize(json.Span, Json) ?? throw new JsonException("The value is null.");
+
+    /// <summary>Reads the first value back before it is stored. Only this reveals a custom converter that cannot read.</summary>
+    public void CheckFirstValue(object value)
+    {
+        if (_hasRestored)
+        {
+            return;
+        }
+        var json = Serialize(value);
+        try
+        {
+            Deserialize(json);
+        }
+        catch (Exception e)
+        {
+            throw Refusal(Json.Type.Name, e.Message);
+        }
+        _hasRestored = true;
+    }
+
+    private InvalidOperationException Refusal(string path, string reason)
+        => new($"{Json.Type} cannot be stored, because JSON cannot restore {path}. {reason}");
+
+    private void Check(Type type, string path)
+    {
+        type = Nullable.GetUnderlyingType(type) ?? type;
+        _description.Append(type).Append(';');
+        if (!_checked.Add(type))
+        {
+            return;
+        }
+        var info = Json.Options.GetTypeInfo(type);
+        if (info.Kind == JsonTypeInfoKind.None)
+        {
+            CheckConverter(info.Converter.GetType(), type, path);
+            return;
+        }
+        foreach (var derived in info.PolymorphismOptions?.DerivedTypes ?? [])
+        {
+            if (derived.TypeDiscriminator is null && derived.DerivedType != type)
+            {
+                throw Refusal(path, $"Give {derived.DerivedType.Name} a name in [JsonDerivedType].");
+            }
+            Check(derived.DerivedType, derived.DerivedType.Name);
+        }
+        if (type.IsAbstract && info.Kind == JsonTypeInfoKind.Object)
+        {
+            if (info.PolymorphismOptions is null)
+            {
+                throw Refusal(path, $"{type.Name} is abstract. List its derived types with [JsonDerivedType], or use one of them.");
+            }
+            return;
+        }
+        CheckCreation(info, path);
+        CheckFields(info, path);
+        if (info.ElementType is { } element)
+        {
+            Check(element, $"{path}[]");
+        }
+        foreach (var property in info.Properties.Where(property => StoredJson.IsStored(property) && !property.IsExtensionData))
+        {
+            CheckProperty(property, $"{path}.{MemberNameOf(property)}");
+        }
+    }
+
+    private static string MemberNameOf(JsonPropertyInfo property) => (property.AttributeProvider as MemberInfo)?.Name ?? property.Name;
+
+    private void CheckProperty(JsonPropertyInfo property, string path)
+    {
+        _description.Append(property.Name).Append(':');
+        if (property.AssociatedParameter is { IsMemberInitializer: true } && StoredJson.HasDefaultAttribute(property))
+        {
+            throw Refusal(path, "Source-generated JSON discards the initial value of an init or required property. Use a plain setter.");
+        }
+        if (property.CustomConverter is { } converter)
+        {
+            CheckConverter(converter.GetType(), property.PropertyType, path);
+            return;
+        }
+        Check(property.PropertyType, path);
+    }
+
+    private void CheckConverter(Type converter, Type type, string path)
+    {
+        if (!Reflected.IsOfFramework(converter))
+        {
+            // Each build of a custom converter may write other properties.
+            _description.Append(converter.Module.ModuleVersionId);
+        }
+        else if (type == typeof(object))
+        {
+            throw Refusal(path, "An object would come back as a JsonElement. Declare its real type, or JsonElement.");
+        }
+    }
+
+    private void CheckCreation(JsonTypeInfo info, string path)
+    {
+        if (Reflected.IsOfFramework(info.Type) && info.Type.Name.Contains("Stack", StringComparison.Ordinal))
+        {
+            throw Refusal(path, "A stack would come back in reverse order. Use a list.");
+        }
+        try
+        {
+            JsonSerializer.Deserialize(info.Kind == JsonTypeInfoKind.Enumerable ? "[]" : "{}", info);
+        }
+        catch (Exception e) when (e is NotSupportedException or InvalidOperationException)
+        {
+            throw Refusal(path, e.Message);
+        }
+        catch (Exception e) when (e is JsonException or ArgumentException)
+        {
+            // The type has a usable constructor, and only needs values.
+        }
+    }
+
+    private void CheckFields(JsonTypeInfo info, string path)
+    {
+        var stored = info.Properties.Where(StoredJson.IsStored)
+            .Select(property => Reflected.PlainName(MemberNameOf(property)))
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+        // The serializer knows how to restore the collections of the framework.
+        var lost = Reflected.WithBaseClasses(info.Type)
+            .Where(type => info.Kind == JsonTypeInfoKind.Object || !Reflected.IsOfFramework(type))
+            .SelectMany(Reflected.StateOf)
+            .Select(field => Reflected.PlainName(field.Name))
+            .FirstOrDefault(name => !stored.Contains(name));
+        if (lost is not null)
+        {
+            throw Refusal($"{path}.{lost}", "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private setter "
+                + "or field, or [JsonIgnore] if it need not be stored.");
+        }
+    }
+}

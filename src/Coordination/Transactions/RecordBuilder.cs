@@ -1,0 +1,67 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>Describes a record type. All settings are optional; see docs/records.md.</summary>
+/// <typeparam name="T">The record type. In a hierarchy, this is the base type.</typeparam>
+public sealed partial class RecordBuilder<T>
+    where T : class
+{
+    internal RecordBuilder(RecordOptions options) => Options = options;
+
+    internal RecordOptions Options { get; }
+
+    /// <summary>Sets the name with which the Redis keys start. The default is the type's name in kebab case.</summary>
+    /// <remarks>
+    /// A default name belongs to the first class that writes to it. Set the name before you rename that class or change its namespace,
+    /// or to share the records with a class of another service.
+    /// </remarks>
+    /// <param name="name">The name, without braces.</param>
+    /// <exception cref="ArgumentException">The name is empty.</exception>
+    public RecordBuilder<T> Name(string name)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        Options.Name = name;
+        return this;
+    }
+
+    /// <summary>Sets the version. The default is 1. Increase it when you rename, remove or retype a property.</summary>
+    /// <remarks>Code with a lower version neither reads nor overwrites records of this version.</remarks>
+    /// <param name="version">The version, which must be above each version in <see cref="Upcast"/>.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The version is less than 1.</exception>
+    public RecordBuilder<T> Version(int version)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(version, 1);
+        Options.Version = version;
+        return this;
+    }
+
+    /// <summary>Converts records of an earlier version when they are read. The next write stores the current version.</summary>
+    /// <typeparam name="TEarlier">A type with all properties that the earlier version has stored.</typeparam>
+    /// <param name="version">The earlier version.</param>
+    /// <param name="upcast">Converts the record. It must have no side effects. If it throws, the record is unreadable.</param>
+    /// <exception cref="ArgumentException">The version already has a conversion.</exception>
+    public RecordBuilder<T> Upcast<TEarlier>(int version, Func<TEarlier, T> upcast)
+        where TEarlier : class
+    {
+        ArgumentNullException.ThrowIfNull(upcast);
+        if (!Options.Upcasts.TryAdd(version, (typeof(TEarlier), earlier => upcast((TEarlier)earlier))))
+        {
+            throw new ArgumentException($"Version {version} of {typeof(T)} already has a conversion.", nameof(version));
+        }
+        return this;
+    }
+}
+
+/// <summary>The settings of a record type.</summary>
+internal sealed partial class RecordOptions
+{
+    public string? Name { get; set; }
+
+    public Partitions? Partitions { get; set; }
+
+    public int Version { get; set; } = 1;
+
+    public Dictionary<int, (Type Type, Func<object, object> Upcast)> Upcasts { get; } = [];
+
+    /// <summary>Gets or sets a description of what the library keeps beside each record, such as indexes.</summary>
+    public string Upkeep { get; set; } = "";
+}

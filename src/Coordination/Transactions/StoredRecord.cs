@@ -1,0 +1,45 @@
+using System.Globalization;
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The value of a record's key: a line with the shape, the version and the memberships, and then the JSON.</summary>
+/// <param name="Shape">A hash of the writer's type. A reader with the same hash knows all properties of the record.</param>
+/// <param name="Version">The version of the writer's type.</param>
+/// <param name="Memberships">What the library keeps beside the record, without a line feed; empty for nothing.</param>
+/// <param name="Json">The record.</param>
+internal sealed record StoredRecord(string Shape, int Version, string Memberships, ReadOnlyMemory<byte> Json)
+{
+    public const int ShapeLength = 8;
+
+    /// <summary>Returns the parts of a value; null if the key does not exist.</summary>
+    /// <exception cref="InvalidDataException">The value is not a record.</exception>
+    public static StoredRecord? Parse(string key, ReadOnlyMemory<byte>? value)
+    {
+        if (value is not { } bytes)
+        {
+            return null;
+        }
+        var end = bytes.Span.IndexOf((byte)'\n');
+        var header = Encoding.UTF8.GetString(bytes.Span[..Math.Max(end, 0)]).Split(' ', 2);
+        if (header[0].Length <= ShapeLength || !int.TryParse(header[0].AsSpan(ShapeLength), CultureInfo.InvariantCulture, out var version))
+        {
+            throw new InvalidDataException($"The key '{key}' does not contain a record of this library.");
+        }
+        return new StoredRecord(header[0][..ShapeLength], version, header.ElementAtOrDefault(1) ?? "", bytes[(end + 1)..]);
+    }
+
+    public byte[] ToBytes()
+    {
+        var separator = Memberships.Length == 0 ? "" : " ";
+        return [.. Encoding.UTF8.GetBytes($"{Shape}{Version}{separator}{Memberships}\n"), .. Json.Span];
+    }
+}
+
+/// <summary>The last <c>Set</c> or <c>Delete</c> of a record in a transaction.</summary>
+/// <param name="Type">The type of the record.</param>
+/// <param name="Id">The id of the record.</param>
+/// <param name="Json">The new value; null to delete the record.</param>
+/// <param name="TimeToLive">The time to live; null to keep it, or infinite to remove it.</param>
+/// <param name="FollowsDelete">true if the transaction has deleted the record before, so that nothing of it is kept.</param>
+internal sealed record RecordWrite(RecordType Type, string Id, byte[]? Json, TimeSpan? TimeToLive, bool FollowsDelete = false);
