@@ -80,6 +80,24 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         ], cancellationToken);
     }
 
+    public Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(predicate);
+        var type = events.Of(typeof(TEvent));
+        return state.CallAsync(() =>
+        {
+            var stream = state.StreamOf(type.Stream.Name, events);
+            var search = new ErasureSearch<TEvent>(type, predicate);
+            stream.Timers.ForEach(timer => search.Matches(timer.Fields));
+            stream.DeadLetters.ForEach(letter => search.Matches(letter.Entry.Fields));
+            var open = stream.Groups.Values.SelectMany(group => group.Open).Select(entry => entry.Entry).ToHashSet();
+            var handled = stream.Entries.FindAll(entry => search.Matches(entry.Fields) && !open.Contains(entry)).ToHashSet();
+            stream.Entries.RemoveAll(handled.Contains);
+            return new ErasedEvents(handled.Count, search.Found - handled.Count);
+        }, cancellationToken);
+    }
+
     private Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
     {
         var epoch = state.Read(() => state.StreamOf(stream).Epochs.GetValueOrDefault(group));

@@ -62,7 +62,7 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The new epoch.</returns>
     /// <exception cref="InvalidOperationException">
-    /// The group does not exist. Or events were deleted, and <paramref name="from"/> is not after the oldest one that remains.
+    /// The group does not exist. Or events were trimmed, and <paramref name="from"/> is not after the oldest one that remains.
     /// </exception>
     Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
 
@@ -77,6 +77,17 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
     Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(string stream, int count = 100, CancellationToken cancellationToken = default);
+
+    /// <summary>Deletes the matching events that every group has handled, for example those with the data of a customer.</summary>
+    /// <remarks>
+    /// The call reads the whole stream. Repeat it until <see cref="ErasedEvents.Remaining"/> is zero. It does not change the history of a
+    /// record. A stream without groups counts as handled.
+    /// </remarks>
+    /// <typeparam name="TEvent">The type of the events.</typeparam>
+    /// <param name="predicate">Returns true for an event that should be deleted.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+        where TEvent : class;
 }
 
 /// <summary>The state of a consumer group.</summary>

@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
@@ -9,6 +10,7 @@ internal sealed class RedisConsumerGroups(
 {
     private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
     private static readonly RedisScript s_restart = RedisScript.Load<RedisConsumerGroups>("restart-group", repeatable: true);
+    private static readonly RedisScript s_erase = RedisScript.Load<RedisConsumerGroups>("erase", repeatable: true);
     private static readonly RedisScript s_describe
         = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
 
@@ -86,6 +88,36 @@ internal sealed class RedisConsumerGroups(
             var name = timer.Element.ToString().Split(':', 2);
             return new ScheduledEvent(name[0], name[^1], DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score));
         })];
+    }
+
+    public async Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(predicate);
+        var type = events.Of(typeof(TEvent));
+        var search = new ErasureSearch<TEvent>(type, predicate);
+        var browser = new EventBrowser(deployment, events);
+        long erased = 0;
+        // Events move in this order, so the search cannot miss one that moves meanwhile. Without a group, all entries count as waiting.
+        foreach (var state in new[] { EventState.Scheduled, EventState.Waiting, EventState.Dead })
+        {
+            var chunks = browser.ReadAsync(type.Stream.Name, null, state, null, cancellationToken)
+                .Where(row => row.Event is not null && search.Matches(row.Event.Fields))
+                .Select(row => row.Cursor.Split('/'))
+                .Chunk(100);
+            await foreach (var chunk in chunks.ConfigureAwait(false))
+            {
+                foreach (var ids in chunk.Where(_ => state == EventState.Waiting).GroupBy(cursor => cursor[0], cursor => cursor[1]))
+                {
+                    var part = type.Stream.Parts[int.Parse(ids.Key, CultureInfo.InvariantCulture)];
+                    var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
+                    erased += (long)await writer.EvaluateAsync(
+                        s_erase.EvenIfFull, [part.Key, StreamKeys.ErasedOf(part.Key)], [.. ids], durability, cancellationToken)
+                        .ConfigureAwait(false);
+                }
+            }
+        }
+        return new ErasedEvents(erased, search.Found - erased);
     }
 
     /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
@@ -169,7 +201,8 @@ internal sealed class RedisConsumerGroups(
     private Task<long[]> RunDurablyAsync(
         RedisScript script, string stream, string group, RedisValue[] arguments, CancellationToken cancellationToken)
         => InEachPartAsync(stream, group, async part => (long)await writer.EvaluateAsync(
-            script, KeysOf(part, group), [group, .. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
+            script, [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key)],
+            [group, .. arguments, deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key)],
             await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false), cancellationToken).ConfigureAwait(false),
             cancellationToken);
 

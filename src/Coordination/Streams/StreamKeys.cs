@@ -21,6 +21,9 @@ internal static partial class StreamKeys
     /// <summary>The stream for entries that could not be handled.</summary>
     public static string DeadLettersOf(string stream) => $"{stream}:dead";
 
+    /// <summary>The hash whose field <c>entries</c> counts the entries that the application has erased.</summary>
+    public static string ErasedOf(string stream) => $"{stream}:erased";
+
     /// <summary>The key that a consumer writes, so that it can wait for the replicas.</summary>
     public static string ConfirmationOf(string stream) => $"{stream}:confirmed";
 

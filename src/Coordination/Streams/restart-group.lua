@@ -1,5 +1,6 @@
--- Replaces a group with one of a higher epoch. KEYS: stream, state of the group. ARGV: group, the id after which the new group reads, its
--- epoch or 0 to change nothing, the channel that wakes consumers. Returns the epoch before the call, or -1 if entries are missing.
+-- Replaces a group with one of a higher epoch. KEYS: stream, state of the group, the count of erased entries. ARGV: group, the id after
+-- which the new group reads, its epoch or 0 to change nothing, the channel that wakes consumers.
+-- Returns the epoch before the call, or -1 if entries are missing.
 --@include find-group
 local after = ARGV[2]
 if after ~= '$' and redis.call('EXISTS', KEYS[1]) == 1 then
@@ -7,7 +8,9 @@ if after ~= '$' and redis.call('EXISTS', KEYS[1]) == 1 then
   -- Redis does not record the last trimmed id. It is known only to be lower than the id of the first remaining entry.
   local first = stream['first-entry'] and stream['first-entry'][1] or stream['last-generated-id']
   local may_be_missing = id_before(ARGV[2], first) or id_before(ARGV[2], stream['max-deleted-entry-id'])
-  if stream['entries-added'] > stream['length'] and may_be_missing then return -1 end
+  -- Nobody should handle erased entries again, so they do not count as missing.
+  local erased = redis.call('HGET', KEYS[3], 'entries') or 0
+  if stream['entries-added'] > stream['length'] + erased and may_be_missing then return -1 end
   -- With a position in the future, the group would silently skip new events until then.
   if id_before(stream['last-generated-id'], after) then after = '$' end
 end
