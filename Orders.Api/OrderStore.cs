@@ -8,7 +8,13 @@ namespace AspireRedis.Orders;
 internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
     : ITransactionalHandler<PaymentResult>, ITransactionalHandler<ReservationOverdue>, IRecurringJob
 {
+    private const string OfCustomer = "of-customer";
     private const string ByDeletion = "by-deletion";
+
+    /// <summary>Lists the orders of each customer, and the orders that have ended by the time of their deletion.</summary>
+    public static void DeclareIndexes(RecordBuilder<Order> record) => record
+        .Index(OfCustomer, order => order.UserId, orderBy: order => order.Steps[0].At)
+        .OrderedIndex(ByDeletion, order => order.DeleteAt);
 
     /// <summary>Returns an order that a customer may see; otherwise, null.</summary>
     public async Task<Order?> FindAsync(string orderId, CancellationToken cancellationToken = default)
@@ -17,7 +23,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
 
     /// <summary>Returns a page of a customer's orders, newest first.</summary>
     public Task<Page<KeyValuePair<string, Order>>> ListAsync(string userId, string? cursor, int limit, CancellationToken cancellationToken)
-        => store.ListAsync<Order>(OfCustomer(userId), cursor, limit, descending: true, cancellationToken);
+        => store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken);
 
     /// <summary>Stores a new order, and publishes its event.</summary>
     /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
@@ -29,7 +35,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
         tx.Set(order.OrderId, order);
         tx.Set(order.OrderId, recipient);
-        tx.AddToIndex<Order>(OfCustomer(order.UserId!), order.OrderId, order.Steps[0].At.ToUnixTimeMilliseconds());
         tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total, order.Lines));
         return true;
     }
@@ -58,7 +63,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         {
             var isPaid = order.Status is OrderStatus.Confirmed or OrderStatus.Refunded;
             order = order with { DeleteAt = now + (isPaid ? options.Value.RetentionPeriod : OrderOptions.UnpaidRetentionPeriod) };
-            tx.AddToIndex<Order>(ByDeletion, orderId, order.DeleteAt.Value.ToUnixTimeMilliseconds());
             tx.CancelScheduled<PaymentOverdue>(orderId);
         }
         tx.Set(orderId, order);
@@ -94,18 +98,14 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
                 {
                     Erase(tx, order);
                     tx.Delete<Order>(item.Key);
-                    tx.RemoveFromIndex<Order>(ByDeletion, item.Key);
                 }
             }, new() { IsRepeatable = true }, cancellationToken)));
         }
     }
 
-    private static string OfCustomer(string? userId) => $"of-customer/{userId}";
-
     private static void Erase(IRedisTransaction tx, Order order)
     {
         tx.Delete<Recipient>(order.OrderId);
-        tx.RemoveFromIndex<Order>(OfCustomer(order.UserId), order.OrderId);
         tx.Send(new OrderChanged(order.OrderId));
     }
 }

@@ -48,7 +48,7 @@ internal sealed record ProductChanged(string Sku);
 
 internal static class ProductExtensions
 {
-    /// <summary>The index of all products. All scores are equal, so it is ordered by SKU.</summary>
+    /// <summary>The index of all products. It is ordered by their ids, which are the SKUs.</summary>
     public const string BySku = "by-sku";
 
     /// <summary>Stores a product, and announces the change to the browsers.</summary>

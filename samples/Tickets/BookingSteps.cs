@@ -2,33 +2,32 @@ using AspireRedis.Coordination;
 
 namespace Tickets;
 
-/// <summary>Charges, issues and refunds. Each step calls the other system first, and then commits the new status and its event.</summary>
+/// <summary>Charges, issues and refunds. Each step calls the other system first, and then appends an event to the booking.</summary>
 internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, TicketPrinter printer)
     : ITransactionalHandler<HoldExpired>, IEventHandler<BookingConfirmed>, IEventHandler<BookingPaid>, IEventHandler<BookingFailed>,
         IGiveUpHandler<BookingConfirmed>, IGiveUpHandler<BookingPaid>
 {
     public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
-        => tx.MoveAsync(message.Id, Status.Held, Status.Expired);
+        => tx.MoveAsync(message.Id, Status.Held, new BookingExpired(message.Id));
 
     public Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(
-            context, message.Id, Status.Confirmed, gateway.ChargeAsync, Status.Paid, new BookingPaid(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Confirmed, gateway.ChargeAsync, new BookingPaid(message.Id), cancellationToken);
 
     public Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Paid, printer.IssueAsync, Status.Issued, null, cancellationToken);
+        => StepAsync(context, message.Id, Status.Paid, printer.IssueAsync, new TicketsIssued(message.Id), cancellationToken);
 
     public Task HandleAsync(BookingFailed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Failed, gateway.RefundAsync, Status.Refunded, null, cancellationToken);
+        => StepAsync(context, message.Id, Status.Failed, gateway.RefundAsync, new BookingRefunded(message.Id), cancellationToken);
 
     // The charge may have succeeded although its reply was lost, so this case needs a refund too.
     public Task HandleGiveUpAsync(BookingConfirmed message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Confirmed, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Confirmed, null, new BookingFailed(message.Id), cancellationToken);
 
     public Task HandleGiveUpAsync(BookingPaid message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Paid, null, Status.Failed, new BookingFailed(message.Id), cancellationToken);
+        => StepAsync(context, message.Id, Status.Paid, null, new BookingFailed(message.Id), cancellationToken);
 
     private async Task StepAsync(
-        EventContext context, string id, Status from, Func<Booking, CancellationToken, Task>? callAsync, Status to, object? next,
+        EventContext context, string id, Status from, Func<Booking, CancellationToken, Task>? callAsync, object happened,
         CancellationToken token)
     {
         // Without this check, requeuing a dead letter would charge for a booking that was refunded.
@@ -36,12 +35,6 @@ internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, Ti
         {
             await callAsync(booking, token);
         }
-        await context.CommitAsync(async tx =>
-        {
-            if (await tx.MoveAsync(id, from, to) && next is not null)
-            {
-                tx.Publish(next);
-            }
-        }, token);
+        await context.CommitAsync(tx => tx.MoveAsync(id, from, happened), token);
     }
 }

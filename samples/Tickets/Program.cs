@@ -5,6 +5,7 @@ using Tickets;
 var builder = WebApplication.CreateBuilder(args);
 builder.Services.AddSingleton<PaymentGateway>().AddSingleton<TicketPrinter>();
 builder.AddRedisCoordination()
+    .Record<Booking>(Bookings.DeclareHistory)
     .AddHandler<HoldExpired, BookingSteps>("expire")
     .AddHandler<BookingConfirmed, BookingSteps>("charge")
     .AddHandler<BookingPaid, BookingSteps>("issue", group => group.MaxDeliveries = 3)
@@ -18,23 +19,22 @@ app.MapPost("/bookings", (string[] seats, IIdempotentRequest request) => request
     {
         return Results.Problem("Choose 1 to 10 seats, such as A1.", statusCode: 400);
     }
-    var booking = new Booking(request.Id, [.. seats.Distinct()], Status.Held);
-    if ((await Task.WhenAll(booking.Seats.Select(tx.GetAsync<Seat>))).Any(seat => seat is not null))
+    var held = new SeatsHeld(request.Id, [.. seats.Distinct()]);
+    if ((await Task.WhenAll(held.Seats.Select(tx.GetAsync<Seat>))).Any(seat => seat is not null))
     {
         return Results.Problem("One of the seats is taken.", statusCode: 409);
     }
-    Array.ForEach(booking.Seats, seat => tx.Set(seat, new Seat(booking.Id)));
-    tx.Set(booking.Id, booking);
-    tx.Schedule(new HoldExpired(booking.Id), app.Configuration.GetValue("HoldPeriod", TimeSpan.FromMinutes(10)), key: booking.Id);
-    return Results.Created($"/bookings/{booking.Id}", booking);
+    Array.ForEach(held.Seats, seat => tx.Set(seat, new Seat(held.Id)));
+    await tx.AppendAsync<Booking>(held.Id, held);
+    tx.Schedule(new HoldExpired(held.Id), app.Configuration.GetValue("HoldPeriod", TimeSpan.FromMinutes(10)), key: held.Id);
+    return Results.Created($"/bookings/{held.Id}", await tx.GetAsync<Booking>(held.Id));
 })).RequireIdempotencyKey();
 
 app.MapPost("/bookings/{id:length(32)}/confirm", (string id, IRedisStore store) => store.TransactAsync(async tx =>
 {
-    if (await tx.MoveAsync(id, Status.Held, Status.Confirmed))
+    if (await tx.MoveAsync(id, Status.Held, new BookingConfirmed(id)))
     {
         tx.CancelScheduled<HoldExpired>(id);
-        tx.Publish(new BookingConfirmed(id));
     }
     return await tx.GetAsync<Booking>(id) is { Status: not Status.Expired } booking ? Results.Ok(booking)
         : Results.Problem("The booking has expired or does not exist.", statusCode: 409);
@@ -42,5 +42,7 @@ app.MapPost("/bookings/{id:length(32)}/confirm", (string id, IRedisStore store) 
 
 app.MapGet("/bookings/{id:length(32)}", async (string id, IRedisStore store)
     => await store.GetAsync<Booking>(id) is { } booking ? Results.Ok(booking) : Results.NotFound());
+app.MapGet("/bookings/{id:length(32)}/history", (string id, IRedisStore store)
+    => store.ReadHistoryAsync<Booking>(id).Select(entry => new { entry.Version, entry.OccurredAt, Event = entry.Event.GetType().Name }));
 app.MapHealthChecks("/health");
 app.Run();

@@ -37,6 +37,11 @@ public sealed class RedisAccessRules
     public RedisAccessRules Records(params string[] names)
         => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
 
+    /// <summary>Allows <see cref="Records"/> that are the fold of their events. Also allow <see cref="Publishes"/> for these.</summary>
+    /// <param name="names">The names of the record types.</param>
+    public RedisAccessRules Histories(params string[] names)
+        => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:*"]);
+
     /// <summary>Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.</summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams) => With(

@@ -98,6 +98,7 @@ public static class RedisCoordinationServiceCollectionExtensions
         Host(services => services.GetRequiredService<JobService>());
         Host(services => services.GetRequiredService<ConsumerGroupService>());
         Watch(Create<StreamMaintenance>);
+        Watch(Create<IndexSweeper>);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
         return builder;
 

@@ -9,6 +9,9 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
         => state.CallAsync(() => state.ValueOf(key), cancellationToken);
 
+    public Task<TimeSpan?> TimeToLiveAsync(string key)
+        => state.CallAsync(() => state.Records.GetValueOrDefault(key).ExpiresAt - state.Now, CancellationToken.None);
+
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         var isReplyLost = false;
@@ -62,6 +65,7 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         [
             .. commit.Reads.Where(read => state.ValueOf(read.Key).Version != read.Value).Select(read => read.Key),
             .. commit.FreeLocks.Where(name => state.Leases.Of(LeaseKeys.Of(name).Lease!).Any()),
+            .. commit.AbsentWithLock.Where(check => state.ValueOf(check.Value).Value is not null).Select(check => check.Key),
         ]);
     }
 
@@ -77,6 +81,7 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         {
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
+                state.Hashes.Remove(change.Key);
                 break;
             case Change.Write write when HashField.Parse(write.Key) is { } field:
                 state.Set(field, write.Stored);

@@ -62,7 +62,6 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
         {
             var order = await tx.GetAsync<Order>(orderId);
             tx.Set(orderId, order! with { DeleteAt = DateTimeOffset.UnixEpoch });
-            tx.AddToIndex<Order>("by-deletion", orderId);
         });
 
         await _shop.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", "1");

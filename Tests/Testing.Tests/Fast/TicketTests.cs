@@ -89,6 +89,9 @@ public sealed class TicketTests : IAsyncLifetime
         Assert.Equal(Status.Refunded, await StatusAsync(booking));
         Assert.Equal(["charge", "refund"], _gateway.Calls);
         Assert.True(_redis.DeadLetters() is [{ Group: "issue", Deliveries: 3 }]);
+        Assert.Matches(
+            "SeatsHeld.*BookingConfirmed.*BookingPaid.*BookingFailed.*BookingRefunded",
+            await _http.GetStringAsync($"/bookings/{booking.Id}/history"));
         await HoldAsync("A13");
     }
 

@@ -16,6 +16,7 @@ internal sealed class JobStore(
     public const string Due = "due";
     public const string Overdue = "overdue";
     private const string All = "all";
+    private const int PageSize = 100;
 
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.job.dropped", "{report}", "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
@@ -28,8 +29,15 @@ internal sealed class JobStore(
     public Task<RecurringJobState?> GetAsync(string id, CancellationToken cancellationToken)
         => store.GetAsync<RecurringJobState>(id, cancellationToken);
 
-    public Task<Page<KeyValuePair<string, RecurringJobState>>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
-        => store.ListAsync<RecurringJobState>($"{name}:{All}", cursor, cancellationToken: cancellationToken);
+    public async Task<Page<RecurringJobStatus>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
+    {
+        var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
+        var entries = await storage.ListAsync(IndexKeyOf(name, All), after, PageSize + 1, descending: false, cancellationToken)
+            .ConfigureAwait(false);
+        var states = await Task.WhenAll(entries.Take(PageSize).Select(entry => GetAsync(entry.Id, cancellationToken))).ConfigureAwait(false);
+        var next = entries.Length > PageSize ? entries[PageSize - 1].ToCursor() : null;
+        return new([.. states.OfType<RecurringJobState>().Select(state => state.ToStatus())], next);
+    }
 
     public string IndexKeyOf(string name, string index) => records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default);
 
@@ -119,15 +127,9 @@ internal sealed class JobStore(
         return state ?? new() { Name = job.Name, Argument = argument, Cron = cron, TimeZone = timeZone, HandledUntil = now };
     }
 
-    private static void Index(IRedisTransaction tx, JobDefinition job, string index, string id, DateTimeOffset? time)
-    {
-        if (time is null)
-        {
-            tx.RemoveFromIndex<RecurringJobState>($"{job.Name}:{index}", id);
-            return;
-        }
-        tx.AddToIndex<RecurringJobState>($"{job.Name}:{index}", id, time.Value.ToUnixTimeMilliseconds());
-    }
+    // These indexes cannot be declared, because their scores depend on the clock and change without the record.
+    private void Index(IRedisTransaction tx, JobDefinition job, string index, string id, DateTimeOffset? time)
+        => ((IRawTransaction)tx).Index(IndexKeyOf(job.Name, index), id, time?.ToUnixTimeMilliseconds());
 
     /// <summary>Replaces a job with the result of a function, or removes it if the result is null. Returns true if it existed.</summary>
     private async Task<bool> CommitAsync(

@@ -29,8 +29,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
         string name, string? cursor = null, CancellationToken cancellationToken = default)
         => await FindAsync(name, null, cancellationToken).ConfigureAwait(false) is not null
-            && await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false) is var page
-            ? new([.. page.Items.Select(item => item.Value.ToStatus())], page.Next) : null;
+            ? await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false) : null;
 
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, now) => state.RequestedAt ??= now, cancellationToken);

@@ -66,16 +66,28 @@ public interface IRedisTransaction
     void Send<T>(T message)
         where T : class;
 
-    /// <summary>Adds a record to an index, or changes its score. <see cref="IRedisStore.ListAsync"/> lists the index.</summary>
-    /// <typeparam name="T">The type of the record. Each type has its own indexes.</typeparam>
-    /// <param name="index">The name of the index, such as <c>by-customer/42</c>.</param>
-    /// <param name="id">The id of the record.</param>
-    /// <param name="score">The finite number by which the index is ordered, such as a Unix time.</param>
-    void AddToIndex<T>(string index, string id, double score = 0)
+    /// <summary>Returns the id and the record that have a unique value, including this transaction's own changes; null if none.</summary>
+    /// <param name="index">The name of the unique index.</param>
+    /// <param name="value">The value, of the type that the index declares.</param>
+    /// <param name="partitionKey">The partition key, if the index is <c>UniquePerPartitionKey</c>; otherwise, null.</param>
+    /// <exception cref="ArgumentException">The type has no such unique index, or the other arguments do not fit it.</exception>
+    /// <exception cref="InvalidOperationException">The index has not been built yet.</exception>
+    Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey = null)
         where T : class;
 
-    /// <summary>Removes a record from an index.</summary>
-    /// <inheritdoc cref="AddToIndex"/>
-    void RemoveFromIndex<T>(string index, string id)
+    /// <summary>Adds an event to the history of a record, applies it to the record, and publishes it.</summary>
+    /// <typeparam name="T">A record type that declares <c>StartsWith</c> and <c>Fold</c>.</typeparam>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="message">The event.</param>
+    /// <param name="expectedVersion">The number of events that the history must have so far; null for any.</param>
+    /// <returns>The new version, which is the number of events in the history.</returns>
+    /// <exception cref="VersionConflictException">The record has another version.</exception>
+    /// <exception cref="InvalidOperationException">The type declares no function that applies this event.</exception>
+    Task<long> AppendAsync<T>(string id, object message, long? expectedVersion = null)
+        where T : class;
+
+    /// <summary>Returns the number of events in the history of a record; 0 if the record does not exist.</summary>
+    /// <exception cref="InvalidOperationException">The type has no history.</exception>
+    Task<long> GetVersionAsync<T>(string id)
         where T : class;
 }

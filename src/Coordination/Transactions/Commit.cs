@@ -34,5 +34,8 @@ internal sealed class Commit
     /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
     public List<string> FreeLocks { get; } = [];
 
+    /// <summary>Gets, for some of the <see cref="FreeLocks"/>, a key that must not exist. Its check needs no command of its own.</summary>
+    public Dictionary<string, string> AbsentWithLock { get; } = new(StringComparer.Ordinal);
+
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 }

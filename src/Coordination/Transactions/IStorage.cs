@@ -6,6 +6,9 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key or a <see cref="HashField"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
+    /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
+    Task<TimeSpan?> TimeToLiveAsync(string key);
+
     /// <summary>Applies all changes of a commit if its checks succeed. Otherwise, applies none.</summary>
     /// <remarks>Commits under one lease should be applied in the order of these calls. Otherwise, they have needless conflicts.</remarks>
     Task<CommitOutcome> CommitAsync(Commit commit);

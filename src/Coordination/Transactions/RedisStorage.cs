@@ -28,6 +28,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         return new StoredValue(Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength), text.AsMemory(HeaderLength));
     }
 
+    public async Task<TimeSpan?> TimeToLiveAsync(string key) => await deployment
+        .RunAsync(key, database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster), repeatable: true, CancellationToken.None)
+        .AsReadAsync().ConfigureAwait(false);
+
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         if (await NeedsNoCheckAsync(commit).ConfigureAwait(false))
@@ -117,8 +121,9 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         foreach (var name in commit.FreeLocks)
         {
             var keys = LeaseKeys.Of(name);
+            var absent = commit.AbsentWithLock.GetValueOrDefault(name);
             call.Add("free", keys.Lease);
-            call.Keys.Add(keys.Queue);
+            call.Keys.AddRange(keys.Queue, absent is null ? keys.Queue : absent);
         }
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {

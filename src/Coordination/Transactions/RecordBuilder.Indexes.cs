@@ -1,0 +1,101 @@
+namespace AspireRedis.Coordination;
+
+public sealed partial class RecordBuilder<T>
+{
+    /// <summary>Declares an index that lists the records that have a given value; see <see cref="IRedisStore.ListAsync"/>.</summary>
+    /// <remarks>If records already exist, call <see cref="IRedisStore.RewriteAsync"/> to build the index.</remarks>
+    /// <typeparam name="TValue">A string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a date.</typeparam>
+    /// <param name="name">The name, of ASCII letters, digits and hyphens. Choose a new name if you change one of the functions.</param>
+    /// <param name="value">Returns the value of a record, or null to leave it out. Values are compared exactly, including case.</param>
+    /// <param name="orderBy">
+    /// Returns a number or a time, or null to leave the record out. The index keeps 15 digits, and times in milliseconds. Without this
+    /// function, records are ordered by id.
+    /// </param>
+    /// <exception cref="ArgumentException">The name is invalid or already declared, or the type of the value is not supported.</exception>
+    public RecordBuilder<T> Index<TValue>(string name, Func<T, TValue> value, Func<T, object?>? orderBy = null)
+        => Add(ByValue(name, value), orderBy);
+
+    /// <summary>Declares an index that lists all records in one order.</summary>
+    /// <inheritdoc cref="Index"/>
+    public RecordBuilder<T> OrderedIndex(string name, Func<T, object?>? orderBy = null) => Add(new RecordIndex(name), orderBy);
+
+    /// <summary>Declares a value that only one record may have; see <see cref="IRedisTransaction.FindAsync"/>.</summary>
+    /// <remarks>A type with several partitions needs <see cref="UniquePerPartitionKey"/> instead.</remarks>
+    /// <inheritdoc cref="Index"/>
+    public RecordBuilder<T> Unique<TValue>(string name, Func<T, TValue> value) => Add(ByValue(name, value) with { IsUnique = true }, null);
+
+    /// <summary>Declares a value that is unique among the records whose ids are equal up to the first slash, such as a tenant's.</summary>
+    /// <inheritdoc cref="Index"/>
+    public RecordBuilder<T> UniquePerPartitionKey<TValue>(string name, Func<T, TValue> value)
+        => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, null);
+
+    /// <summary>Declares an event that can begin a record. The record then has a history, and changes only through its events.</summary>
+    /// <remarks>See <see cref="IRedisTransaction.AppendAsync"/>.</remarks>
+    /// <param name="create">Returns the first state. It must depend only on the event, because it runs again for each fold.</param>
+    public RecordBuilder<T> StartsWith<TEvent>(Func<TEvent, T> create)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(create);
+        GetFold().Starts[typeof(TEvent)] = (_, happened) => create((TEvent)happened);
+        return this;
+    }
+
+    /// <summary>Declares how an event changes a record that exists. The type also needs <see cref="StartsWith"/>.</summary>
+    /// <param name="apply">Returns the next state. It must depend only on its arguments, because it runs again for each fold.</param>
+    public RecordBuilder<T> Fold<TEvent>(Func<T, TEvent, T> apply)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(apply);
+        GetFold().Steps[typeof(TEvent)] = (state, happened) => apply((T)state!, (TEvent)happened);
+        return this;
+    }
+
+    private static RecordIndex ByValue<TValue>(string name, Func<T, TValue> value)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        var type = Nullable.GetUnderlyingType(typeof(TValue)) ?? typeof(TValue);
+        var isExact = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;
+        if (!isExact && type != typeof(Guid) && type != typeof(DateOnly))
+        {
+            throw new ArgumentException($"The index '{name}' cannot compare values of type {type}. Return a string, an integer, a bool, "
+                + "an enum, a Guid or a DateOnly. To sort by a number or a time, use OrderedIndex.", nameof(value));
+        }
+        return new RecordIndex(name) { ValueType = type, ValueOf = record => value((T)record) };
+    }
+
+    private RecordBuilder<T> Add(RecordIndex index, Func<T, object?>? orderBy)
+    {
+        var name = index.Name;
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        if (!name.All(c => char.IsAsciiLetterOrDigit(c) || c == '-') || Options.Indexes.ContainsKey(name))
+        {
+            throw new ArgumentException($"Each index of {typeof(T)} needs its own name of letters, digits and hyphens, unlike '{name}'.");
+        }
+        Options.Indexes[name] = orderBy is null ? index : index with { OrderOf = record => orderBy((T)record) };
+        return UpdateUpkeep();
+    }
+
+    private RecordFold GetFold()
+    {
+        Options.Fold ??= new RecordFold();
+        UpdateUpkeep();
+        return Options.Fold;
+    }
+
+    private RecordBuilder<T> UpdateUpkeep()
+    {
+        Options.Upkeep = Options.IndexLabels + (Options.Fold is null ? "" : "#");
+        return this;
+    }
+}
+
+internal sealed partial class RecordOptions
+{
+    public SortedDictionary<string, RecordIndex> Indexes { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
+    public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));
+
+    /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
+    public RecordFold? Fold { get; set; }
+}

@@ -1,0 +1,104 @@
+using System.Globalization;
+using System.Text.Json;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The declaration of an index.</summary>
+/// <remarks>
+/// An index has a list for each value, such as <c>by-status/open</c>. A list is a sorted set of ids. The list of a unique value, such as
+/// <c>=email/ann</c>, is a key with one id.
+/// </remarks>
+internal sealed record RecordIndex(string Name)
+{
+    /// <summary>Gets the type of the values; null if the index has only one list.</summary>
+    public Type? ValueType { get; init; }
+
+    public Func<object, object?>? ValueOf { get; init; }
+
+    public Func<object, object?>? OrderOf { get; init; }
+
+    public bool IsUnique { get; init; }
+
+    public bool IsPerPartitionKey { get; init; }
+
+    /// <summary>Gets the name and the kind, so that an index of another kind counts as a new one.</summary>
+    public string Label => Name + string.Concat(new[] { ValueOf is not null, OrderOf is not null, IsUnique, IsPerPartitionKey }
+        .Zip([":value", ":ordered", ":unique", ":per-key"]).Where(kind => kind.First).Select(kind => kind.Second));
+
+    public static bool IsUniqueList(string list) => list[0] == '=';
+
+    /// <summary>Returns the name of the list for a value.</summary>
+    /// <exception cref="ArgumentException">The value has another type than the declaration.</exception>
+    public string ListOf(object? value, string? id, JsonSerializerOptions json)
+    {
+        if (value?.GetType() != ValueType)
+        {
+            throw new ArgumentException($"The value for the index '{Name}' must be {ValueType?.Name ?? "null"}.", nameof(value));
+        }
+        var list = IsUnique ? $"={Name}" : Name;
+        if (IsPerPartitionKey)
+        {
+            list += $"/{Uri.EscapeDataString(Partitions.KeyIn(id!))}";
+        }
+        if (value is null)
+        {
+            return list;
+        }
+        // An enum is written as in the record, so that its lists survive the same changes to the code.
+        var text = value as string ?? JsonSerializer.Serialize(value, json.GetTypeInfo(ValueType!)).Trim('"');
+        return $"{list}/{Uri.EscapeDataString(text)}";
+    }
+
+    /// <summary>Returns the list and the score of a record; null if the index leaves it out.</summary>
+    public Placement? Place(object record, string id, JsonSerializerOptions json)
+    {
+        var value = ValueOf?.Invoke(record);
+        var order = OrderOf is null ? 0 : OrderOf(record);
+        if (order is null || (value is null && ValueOf is not null))
+        {
+            return null;
+        }
+        var score = order switch
+        {
+            DateTimeOffset time => time.ToUnixTimeMilliseconds(),
+            DateTime time => (time - DateTime.UnixEpoch).TotalMilliseconds,
+            DateOnly date => date.DayNumber,
+            IConvertible number and not string => number.ToDouble(CultureInfo.InvariantCulture),
+            _ => double.NaN,
+        };
+        if (!double.IsFinite(score))
+        {
+            throw new InvalidOperationException($"The index '{Name}' must be ordered by a finite number or a time, not by '{order}'.");
+        }
+        return new Placement(this, ListOf(value, id, json), score);
+    }
+}
+
+/// <summary>The place of a record in an index.</summary>
+internal sealed record Placement(RecordIndex Index, string List, double Score);
+
+/// <summary>The data about indexes and history that is stored with a record, such as <c>by-status/open @1798000000000 #4</c>.</summary>
+/// <param name="Lists">The lists that contain the record. An entry of a list counts only if its record names the list here.</param>
+/// <param name="ExpiresAt">The Unix time in milliseconds at which a record with lists expires, by the writer's clock.</param>
+/// <param name="Version">The number of events in the history.</param>
+internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version)
+{
+    public static Memberships Of(StoredRecord? record)
+    {
+        var words = (record?.Memberships ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return new Memberships(Array.FindAll(words, word => word[0] is not ('@' or '#')), NumberAfter('@'), NumberAfter('#') ?? 0);
+
+        long? NumberAfter(char sign)
+            => Array.Find(words, word => word[0] == sign) is { } found ? long.Parse(found.AsSpan(1), CultureInfo.InvariantCulture) : null;
+    }
+
+    /// <summary>Returns the text that tells the sweep which entries an expired record has left; null if it never expires.</summary>
+    public string? SweepNoteOf(string id) => ExpiresAt is null ? null : $"{string.Join(' ', Lists)}\n{id}";
+
+    public override string ToString()
+    {
+        var expiry = ExpiresAt is null ? "" : $" @{ExpiresAt}";
+        var version = Version == 0 ? "" : $" #{Version}";
+        return (string.Join(' ', Lists) + expiry + version).TrimStart();
+    }
+}

@@ -1,0 +1,93 @@
+namespace AspireRedis.Coordination;
+
+// Keeps the records that are the fold of their events.
+internal sealed partial class Transaction
+{
+    public async Task<long> AppendAsync<T>(string id, object message, long? expectedVersion = null)
+        where T : class
+    {
+        ArgumentNullException.ThrowIfNull(message);
+        var type = store.Records.Of<T>();
+        var fold = RecordFold.Of(type);
+        var key = type.KeyOf(id);
+        var earlier = await ReadFoldedAsync(type, key).ConfigureAwait(false);
+        // Concurrent appends must see each other, so nothing is awaited from here on.
+        lock (_lock)
+        {
+            var own = RecordWrites.GetValueOrDefault(key);
+            if (own is { Json: null })
+            {
+                throw new InvalidOperationException($"This transaction deletes '{key}'. Begin its new history in another transaction.");
+            }
+            var version = own?.HistoryVersion ?? Memberships.Of(earlier).Version;
+            if (expectedVersion is { } expected && expected != version)
+            {
+                throw new VersionConflictException(expected, version);
+            }
+            var state = own is null ? null : type.Schema.Deserialize(own.Json);
+            state ??= earlier is null ? null : type.Read(key, earlier);
+            var json = type.Serialize(fold.Apply(state, message));
+            var fields = PublishEntry(message, headers: null, eventId: null);
+            version++;
+            Write(RecordFold.AddressOf(type, id, version), RecordFold.Encode(fields), timeToLive: null);
+            WriteFolded(type, id, json, version);
+            return version;
+        }
+    }
+
+    public async Task<long> GetVersionAsync<T>(string id)
+        where T : class
+    {
+        var type = store.Records.Of<T>();
+        var key = type.KeyOf(id);
+        RecordFold.Of(type);
+        var earlier = await ReadFoldedAsync(type, key).ConfigureAwait(false);
+        lock (_lock)
+        {
+            return RecordWrites.GetValueOrDefault(key)?.HistoryVersion ?? Memberships.Of(earlier).Version;
+        }
+    }
+
+    /// <summary>Replaces a record with the fold of its history. Returns false if it does not exist.</summary>
+    public async Task<bool> FoldAgainAsync(RecordType type, string id)
+    {
+        var version = Memberships.Of(await ReadFoldedAsync(type, type.KeyOf(id)).ConfigureAwait(false)).Version;
+        // Events never change, so the commit needs to check only the record.
+        var fold = RecordFold.Of(type);
+        var state = await fold.FoldAsync(fold.ReadAsync(type, id, version, store.Events, cache.GetAsync)).ConfigureAwait(false);
+        if (state is not null)
+        {
+            WriteFolded(type, id, type.Serialize(state), version);
+        }
+        return state is not null;
+    }
+
+    private async Task<StoredRecord?> ReadFoldedAsync(RecordType type, string key)
+    {
+        lock (_lock)
+        {
+            Enter(key);
+            commit.Records.Add(key);
+        }
+        var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
+        await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
+        if (earlier is not null && Memberships.Of(earlier).Version == 0)
+        {
+            throw new InvalidOperationException($"'{key}' was written without a history. Delete it, and then append its first event.");
+        }
+        return earlier;
+    }
+
+    /// <summary>Deletes the history together with its record, and refuses any other change that has no event.</summary>
+    private void CompleteHistory(RecordWrite write, long earlierVersion)
+    {
+        if (write.Json is null && (earlierVersion > 0 || write.Type.Options.Fold is not null))
+        {
+            Write(RecordFold.KeyOf(write.Type, write.Id), value: null, timeToLive: null);
+        }
+        else if (write.HistoryVersion == 0 && earlierVersion > 0)
+        {
+            throw new InvalidOperationException($"'{write.Type.KeyOf(write.Id)}' has a history, so only AppendAsync may change it.");
+        }
+    }
+}

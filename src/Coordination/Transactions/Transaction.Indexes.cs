@@ -1,0 +1,208 @@
+using System.Text;
+
+namespace AspireRedis.Coordination;
+
+// Keeps the indexes of the records that a transaction writes.
+internal sealed partial class Transaction
+{
+    // The unique values that records take. They are checked last, so that two records can swap their values.
+    private List<(RecordType Type, string Id, Placement Place)>? _claims;
+
+    public async Task<KeyValuePair<string, T>?> FindAsync<T>(string index, object value, string? partitionKey = null)
+        where T : class
+    {
+        var type = store.Records.Of<T>();
+        var declared = type.IndexOf(index, isUnique: true);
+        if (declared.IsPerPartitionKey == partitionKey is null)
+        {
+            throw new ArgumentException("Pass a partition key if, and only if, the index is UniquePerPartitionKey.", nameof(partitionKey));
+        }
+        var list = declared.ListOf(value, partitionKey, store.Records.Json);
+        var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
+        await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
+        (await ReadCatalogAsync(type, tag).ConfigureAwait(false)).ThrowIfNotBuilt(declared);
+
+        // The indexes do not contain the changes of this transaction yet.
+        RecordWrite[] own;
+        lock (_lock)
+        {
+            own = [.. RecordWrites.Values.Where(write => write.Type == type)];
+        }
+        var id = Array.Find(own, write => PlacesOf(write).Exists(place => place.List == list))?.Id;
+        if (id is null)
+        {
+            id = await ReadHolderAsync(type, tag, list).ConfigureAwait(false);
+            if (id is null || Array.Exists(own, write => write.Id == id)
+                || !Memberships.Of(await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false)).Lists.Contains(list))
+            {
+                return null;
+            }
+        }
+        return KeyValuePair.Create(id, (await GetAsync<T>(id).ConfigureAwait(false))!);
+    }
+
+    /// <summary>Reads the catalog. A first run uses the copy of this process, because the commit checks it.</summary>
+    public async ValueTask<IndexCatalog> ReadCatalogAsync(RecordType type, string tag)
+    {
+        var key = IndexCatalog.KeyOf(type, tag);
+        if (!commit.IsFirstRun || !type.Catalogs.TryGetValue(tag, out var stored))
+        {
+            stored = await cache.GetAsync(key).ConfigureAwait(false);
+            type.Catalogs[tag] = stored;
+        }
+        lock (_lock)
+        {
+            Enter(key);
+            commit.Reads.TryAdd(key, stored.Version);
+        }
+        return new IndexCatalog(type, stored);
+    }
+
+    /// <summary>Removes the entries that a note names, unless a record with the same id needs them.</summary>
+    public async Task SweepAsync(RecordType type, string note)
+    {
+        var parts = note.Split('\n', 2);
+        var id = parts[1];
+        var tag = type.TagOf(id);
+        var current = Memberships.Of(await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false));
+        foreach (var list in parts[0].Split(' ').Except(current.Lists))
+        {
+            if (!RecordIndex.IsUniqueList(list) || await ReadHolderAsync(type, tag, list).ConfigureAwait(false) == id)
+            {
+                Leave(type, id, list);
+            }
+        }
+        // The record may still exist, because Redis has its own clock.
+        var soon = store.Clock.GetUtcNow().AddSeconds(10).ToUnixTimeMilliseconds();
+        Index(type.SweepKeyOf(tag), note, current.SweepNoteOf(id) == note ? Math.Max(soon, current.ExpiresAt!.Value) : null);
+    }
+
+    /// <summary>Throws unless this process knows all indexes of a record that it writes.</summary>
+    private async ValueTask CheckCatalogAsync(RecordWrite write)
+    {
+        var type = write.Type;
+        var tag = type.TagOf(write.Id);
+        await store.Storage.EnsureAsync(type.Layout, store: true, CancellationToken.None).ConfigureAwait(false);
+        if (commit.IsFirstRun && type.Options.Indexes.Count == 0 && type.Layout.FirstIndexes.Length == 0)
+        {
+            commit.AbsentWithLock[RecordType.LockOf(type.KeyOf(write.Id))] = IndexCatalog.KeyOf(type, tag);
+            return;
+        }
+        (await ReadCatalogAsync(type, tag).ConfigureAwait(false)).ThrowIfAnyIsUnknown();
+    }
+
+    /// <summary>Changes the indexes and the history of a record, and returns the text to store with it.</summary>
+    private async ValueTask<string> UpdateMembershipsAsync(string key, RecordWrite write, StoredRecord? earlier)
+    {
+        var type = write.Type;
+        // A record with this shape needs no check: the rewrite that builds another index has yet to visit it.
+        var hasOwnShape = earlier?.Shape == type.Schema.Shape;
+        if (!hasOwnShape)
+        {
+            await CheckCatalogAsync(write).ConfigureAwait(false);
+        }
+        if (type.Options.Upkeep.Length == 0 && string.IsNullOrEmpty(earlier?.Memberships))
+        {
+            return "";
+        }
+        var before = Memberships.Of(earlier);
+        CompleteHistory(write, before.Version);
+        var tag = type.TagOf(write.Id);
+        var places = PlacesOf(write);
+        string[] lists = [.. places.Select(place => place.List)];
+        foreach (var list in before.Lists.Except(lists))
+        {
+            Leave(type, write.Id, list);
+        }
+        foreach (var place in places.Where(place => place.Index.OrderOf is not null || !before.Lists.Contains(place.List)))
+        {
+            if (!place.Index.IsUnique)
+            {
+                Index(type.IndexKeyOf(place.List, tag), write.Id, place.Score);
+                continue;
+            }
+            // Until the index is built, it cannot show that a value is free. A record may only keep the value that it has.
+            var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
+            if (!catalog.IsBuilt(place.Index)
+                && (earlier is null || place.Index.Place(type.Read(key, earlier), write.Id, store.Records.Json) != place))
+            {
+                catalog.ThrowIfNotBuilt(place.Index);
+            }
+            (_claims ??= []).Add((type, write.Id, place));
+        }
+
+        var expiresAt = lists.Length == 0 ? null : await ExpiryOfAsync(key, write, earlier is not null, before).ConfigureAwait(false);
+        var after = new Memberships(lists, expiresAt, write.HistoryVersion);
+        if (before.SweepNoteOf(write.Id) is { } oldNote)
+        {
+            Index(type.SweepKeyOf(tag), oldNote, score: null);
+        }
+        if (after.SweepNoteOf(write.Id) is { } note)
+        {
+            Index(type.SweepKeyOf(tag), note, expiresAt);
+        }
+        return after.ToString();
+    }
+
+    private async ValueTask<long?> ExpiryOfAsync(string key, RecordWrite write, bool exists, Memberships before)
+    {
+        var timeToLive = write.TimeToLive;
+        if (timeToLive is null && before.Lists.Length > 0)
+        {
+            return before.ExpiresAt;
+        }
+        if (timeToLive is null && exists)
+        {
+            timeToLive = await store.Storage.TimeToLiveAsync(key).ConfigureAwait(false);
+        }
+        if (timeToLive is not { } time || time == Timeout.InfiniteTimeSpan)
+        {
+            return null;
+        }
+        return store.Clock.GetUtcNow().ToUnixTimeMilliseconds() + (long)Math.Ceiling(time.TotalMilliseconds);
+    }
+
+    /// <summary>Gives the unique values to their records. Call it after all records have their final memberships.</summary>
+    private async ValueTask ClaimUniqueValuesAsync()
+    {
+        _claims?.ForEach(claim => Prefetch(claim.Type.IndexKeyOf(claim.Place.List, Partition!)));
+        foreach (var (type, id, place) in _claims ?? [])
+        {
+            var holder = await ReadHolderAsync(type, Partition!, place.List).ConfigureAwait(false);
+            if (holder is not null && holder != id)
+            {
+                var key = type.KeyOf(holder);
+                var value = await ReadAsync(key).ConfigureAwait(false);
+                if (value is { } bytes && Memberships.Of(StoredRecord.Parse(key, bytes)).Lists.Contains(place.List))
+                {
+                    throw new DuplicateValueException(type.Name, place.Index.Name, id, holder);
+                }
+            }
+            Write(type.IndexKeyOf(place.List, Partition!), Encoding.UTF8.GetBytes(id), timeToLive: null);
+        }
+    }
+
+    private async Task<string?> ReadHolderAsync(RecordType type, string tag, string list)
+        => await ReadAsync(type.IndexKeyOf(list, tag)).ConfigureAwait(false) is { } id ? Encoding.UTF8.GetString(id.Span) : null;
+
+    private List<Placement> PlacesOf(RecordWrite write)
+    {
+        if (write.Json is null || write.Type.Options.Indexes.Count == 0)
+        {
+            return [];
+        }
+        var record = write.Type.Schema.Deserialize(write.Json);
+        return [.. write.Type.Options.Indexes.Values.Select(index => index.Place(record, write.Id, store.Records.Json)).OfType<Placement>()];
+    }
+
+    private void Leave(RecordType type, string id, string list)
+    {
+        var key = type.IndexKeyOf(list, type.TagOf(id));
+        if (RecordIndex.IsUniqueList(list))
+        {
+            Write(key, value: null, timeToLive: null);
+            return;
+        }
+        Index(key, id, score: null);
+    }
+}
