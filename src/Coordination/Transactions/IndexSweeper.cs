@@ -10,19 +10,19 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(15);
 
-    public static async Task SweepAsync(RedisStore store, CancellationToken cancellationToken)
+    public static async Task SweepAsync(RedisStore store, DateTimeOffset now, CancellationToken cancellationToken)
     {
         IMarkStore raw = store;
-        var now = store.Clock.GetUtcNow().ToUnixTimeMilliseconds();
+        var due = now.ToUnixTimeMilliseconds();
         await Task.WhenAll(store.Records.Indexed.Select(async type =>
         {
             foreach (var key in type.Layout.Tags.Select(type.SweepKeyOf))
             {
-                while (await raw.ListUpToAsync(key, now, cancellationToken).ConfigureAwait(false) is [_, ..] notes)
+                while (await raw.ListUpToAsync(key, due, cancellationToken).ConfigureAwait(false) is [_, ..] notes)
                 {
                     await raw.TransactAsync(work: null, async tx =>
                     {
-                        await Task.WhenAll(notes.Select(note => ((Transaction)tx).SweepAsync(type, note))).ConfigureAwait(false);
+                        await Task.WhenAll(notes.Select(note => ((Transaction)tx).SweepAsync(type, note, now))).ConfigureAwait(false);
                         return true;
                     }, new TransactionOptions { Durability = Durability.Memory, EvenIfFull = true }, cancellationToken)
                         .ConfigureAwait(false);
@@ -34,7 +34,7 @@ internal sealed class IndexSweeper(RedisDeployment deployment, RedisStore store,
     protected override Task ExecuteAsync(CancellationToken stoppingToken) => Loop.EveryAsync(s_interval, store.Clock, async () =>
     {
         await deployment.WaitUntilActiveAsync(stoppingToken).ConfigureAwait(false);
-        await SweepAsync(store, stoppingToken).ConfigureAwait(false);
+        await SweepAsync(store, store.Clock.GetUtcNow(), stoppingToken).ConfigureAwait(false);
     }, Log, stoppingToken);
 
     // The connection already logs that Redis is unavailable.

@@ -59,7 +59,7 @@ internal sealed partial class Transaction
     }
 
     /// <summary>Removes the entries that a note names, unless a record with the same id needs them.</summary>
-    public async Task SweepAsync(RecordType type, string note)
+    public async Task SweepAsync(RecordType type, string note, DateTimeOffset now)
     {
         var parts = note.Split('\n', 2);
         var id = parts[1];
@@ -73,7 +73,7 @@ internal sealed partial class Transaction
             }
         }
         // The record may still exist, because Redis has its own clock.
-        var soon = store.Clock.GetUtcNow().AddSeconds(10).ToUnixTimeMilliseconds();
+        var soon = now.AddSeconds(10).ToUnixTimeMilliseconds();
         Index(type.SweepKeyOf(tag), note, current.SweepNoteOf(id) == note ? Math.Max(soon, current.ExpiresAt!.Value) : null);
     }
 

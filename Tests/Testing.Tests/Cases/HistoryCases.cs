@@ -1,0 +1,128 @@
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Testing.Tests.Cases;
+
+/// <summary>Tests records that are the fold of their events, and the erasure of events.</summary>
+public abstract class HistoryCases : TestHosts
+{
+    [Fact]
+    public async Task Appended_events_make_the_record_and_its_history_and_are_published()
+    {
+        await StartAsync(redis => Declare(redis).AddHandler<Credited, Handler>("bank"));
+
+        await Store.TransactAsync(tx => Task.WhenAll(
+            Enumerable.Range(0, 130).Select(_ => tx.AppendAsync<Account>("ann", new Credited("ann")))));
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => AppendAsync(10)));
+
+        var history = await Store.ReadHistoryAsync<Account>("ann").ToListAsync();
+        Assert.Equal(Enumerable.Range(1, 150), history.Select(entry => (int)entry.Version));
+        Assert.Equal(new Credited("ann", 10), history[^1].Event);
+        Assert.Equal(330, await BalanceAsync());
+        Assert.Equal(new Account(140), await Store.GetAtVersionAsync<Account>("ann", 131));
+        Assert.Null(await Store.GetAtVersionAsync<Account>("ann", 151));
+        Assert.Equal([new("ann", new Account(330))], (await Store.ListAsync<Account>("by-balance")).Items);
+        await SoonAsync(async () => Assert.Equal(
+            history.Select(entry => entry.EventId).Order(), Deliveries.Select(delivery => delivery.Context.EventId).Order()));
+    }
+
+    [Fact]
+    public async Task One_of_many_appends_with_the_same_expected_version_succeeds()
+    {
+        await StartAsync(redis => Declare(redis));
+        await AppendAsync(1, expectedVersion: 0);
+
+        var failures = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => Record.ExceptionAsync(() => AppendAsync(1, 1))));
+
+        Assert.Equal(Enumerable.Repeat(2L, 9), failures.OfType<VersionConflictException>().Select(e => e.ActualVersion));
+        Assert.Equal(2, await Store.TransactAsync(tx => tx.GetVersionAsync<Account>("ann")));
+    }
+
+    [Fact]
+    public async Task Record_with_a_history_changes_only_through_its_declared_events()
+    {
+        await StartAsync(redis => Declare(redis, hasIndex: false));
+        await AppendAsync(1);
+        var old = (await StartAsync()).Services.GetRequiredService<IRedisStore>();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("bob", new Account(5))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("ann", new Account(5))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Audited(""))));
+        await old.WriteAsync(tx => tx.Set("plain", new Account(5)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("plain", new Credited(""))));
+        Assert.Equal(1, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Rewrite_folds_the_history_again_after_a_fix()
+    {
+        await StartAsync(redis => Declare(redis, sign: -1));
+        await AppendAsync(10);
+        await AppendAsync(3);
+        var repaired = (await StartAsync(redis => Declare(redis))).Services.GetRequiredService<IRedisStore>();
+
+        await repaired.RewriteAsync<Account>();
+
+        Assert.Equal(13, await BalanceAsync());
+        Assert.Equal(3, await AppendAsync(1));
+    }
+
+    [Fact]
+    public async Task Deleting_a_record_deletes_its_history()
+    {
+        await StartAsync(redis => Declare(redis));
+        await AppendAsync(10);
+
+        await Store.TransactAsync(async tx =>
+        {
+            await tx.AppendAsync<Account>("ann", new Credited("ann"));
+            tx.Delete<Account>("ann");
+        });
+
+        Assert.Empty(await Store.ReadHistoryAsync<Account>("ann").ToListAsync());
+        foreach (var version in new[] { "1", "2" })
+        {
+            Assert.Null((await Get<IStorage>().ReadAsync(new HashField("account:history:{default}:ann", version).Address, default)).Value);
+        }
+        Assert.Equal(1, await AppendAsync(3, expectedVersion: 0));
+    }
+
+    [Fact]
+    public async Task Erasure_deletes_handled_events_and_counts_the_others()
+    {
+        OnEvent = (message, _, _) => message.Amount < 0 ? throw new PermanentFailureException("negative") : Task.CompletedTask;
+        await StartHandlerAsync();
+        var groups = Get<IConsumerGroups>();
+        await Store.WriteAsync(tx =>
+        {
+            Array.ForEach([new Credited("ann"), new Credited("bob"), new Credited("ann", -1)], message => tx.Publish(message));
+            tx.Schedule(new Credited("ann"), TimeSpan.FromDays(1));
+        });
+        await SoonAsync(async () => Assert.True(await groups.DescribeAsync(Stream, "bank") is { Lag: 0, Pending: 0, DeadLetters: 1 }));
+        await groups.CreateAsync(Stream, "stopped", StartPosition.End);
+        await Events.PublishAsync(new Credited("ann", 7));
+        await SoonAsync(async () => Assert.Equal(4, Deliveries.Count));
+
+        Assert.Equal(new ErasedEvents(2, 3), await groups.EraseAsync<Credited>(message => message.AccountId == "ann"));
+
+        Deliveries.Clear();
+        await groups.RestartAsync(Stream, "bank", StartPosition.Beginning);
+        await SoonAsync(async () => Assert.Equal([1, 7], Deliveries.Select(delivery => delivery.Event.Amount).Order()));
+    }
+
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    private static RedisCoordinationBuilder Declare(RedisCoordinationBuilder redis, int sign = 1, bool hasIndex = true)
+        => redis.Record<Account>(record =>
+        {
+            record.StartsWith<Credited>(credited => new Account(credited.Amount));
+            record.Fold<Credited>((account, credited) => new Account(account.Balance + (sign * credited.Amount)));
+            if (hasIndex)
+            {
+                record.OrderedIndex("by-balance", account => account.Balance);
+            }
+        });
+
+    private Task<long> AppendAsync(long amount, long? expectedVersion = null)
+        => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", amount), expectedVersion));
+}
