@@ -158,8 +158,8 @@ public sealed class AclTests
     public async Task Records_indexes_and_the_locks_of_records()
     {
         await using var own = await StartAsync(s_replicated, "records");
-        await using var one = await HostAsync(own, "records");
-        await using var other = await HostAsync(own, "records");
+        await using var one = await HostAsync(own, "records", Declare);
+        await using var other = await HostAsync(own, "records", Declare);
         await using var admin = await TestHost.StartAsync(own.ConnectionString);
         var options = new TransactionOptions { Timeout = Eventually.DefaultBound };
 
@@ -172,6 +172,8 @@ public sealed class AclTests
         Assert.Equal([new("a", new Account(2))], (await one.Store.ListAsync<Account>("all")).Items);
         await one.Store.WriteAsync(tx => tx.Delete<Account>("a"));
         Assert.Empty((await one.Store.ListAsync<Account>("all", descending: true)).Items);
+        Assert.Equal("brief", (await one.Store.FindAsync<Account>("balance", new Account().Balance))?.Key);
+        await IndexSweeper.SweepAsync(one.Get<RedisStore>(), DateTimeOffset.UtcNow.AddDays(1), default);
 
         await NothingWasRefusedAsync(own);
         await RefusedAsync(() => one.Store.GetAsync<Numbered>("a"));
@@ -179,9 +181,13 @@ public sealed class AclTests
 
         static async Task CreditAsync(IRedisTransaction tx)
         {
-            tx.AddToIndex<Account>("all", "a", await tx.CreditAsync("a"));
+            await tx.CreditAsync("a");
             tx.Set("brief", new Account(), TimeSpan.FromHours(1));
         }
+
+        static void Declare(RedisCoordinationBuilder app) => app.Record<Account>(record => record
+            .OrderedIndex("all", account => account.Balance > 0 ? account.Balance : null)
+            .Unique("balance", account => account.Balance));
     }
 
     [Theory]

@@ -29,16 +29,6 @@ internal static class TransactionSnippets
 
     public static async Task UseAsync(IRedisStore store, ILeaseProvider leases, WebApplicationBuilder builder)
     {
-        #region index
-        await store.WriteAsync(tx =>
-        {
-            tx.Set("ann", new Account(100));
-            tx.AddToIndex<Account>("by-balance", "ann", score: 100);
-        });
-        var page = await store.ListAsync<Account>("by-balance", count: 20, descending: true);
-        var next = page.Next is null ? null : await store.ListAsync<Account>("by-balance", page.Next, 20, descending: true);
-        #endregion
-
         #region locks
         await using var audit = await leases.AcquireAsync("lock:accounts");
         var corrected = await ComputeBalanceAsync(audit.LostToken);

@@ -52,20 +52,19 @@ public abstract class ConformanceCases : TestHosts
     [InlineData(true, "b a z")]
     public async Task Index_is_paged_by_score_and_id_without_removed_records(bool descending, string expected)
     {
-        await StartAsync();
+        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", a => a.Balance < 0 ? null : a.Balance)));
         await Store.WriteAsync(tx =>
         {
             foreach (var (id, score) in new[] { ("b", 2), ("a", 2), ("z", 1), ("deleted", 3), ("removed", 0) })
             {
-                tx.Set(id, new Account(0));
-                tx.AddToIndex<Account>("all", id, score);
+                tx.Set(id, new Account(score));
             }
         });
         await Store.WriteAsync(tx => tx.Delete<Account>("deleted"));
-        await Store.WriteAsync(tx => tx.RemoveFromIndex<Account>("all", "removed"));
+        await Store.WriteAsync(tx => tx.Set("removed", new Account(-1)));
 
         var first = await Store.ListAsync<Account>("all", count: 2, descending: descending);
-        var second = await Store.ListAsync<Account>("all", first.Next, 2, descending);
+        var second = await Store.ListAsync<Account>("all", null, first.Next, 2, descending);
 
         Assert.Equal((expected, null), (string.Join(' ', first.Items.Concat(second.Items).Select(item => item.Key)), second.Next));
     }

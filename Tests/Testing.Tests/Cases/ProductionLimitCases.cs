@@ -271,21 +271,20 @@ public abstract class ProductionLimitCases : TestHosts
     [Fact]
     public async Task Index_orders_by_exact_score_and_then_by_the_bytes_of_the_id()
     {
-        await StartAsync();
         (string Id, double Score)[] sorted = [("B", 0), ("a", 0), ("b", -0.0), ("\uffee", 0), ("😀", 0), ("y", 0.3), ("x", 0.1 + 0.2)];
+        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", account => sorted[account.Balance].Score)));
         await Store.WriteAsync(tx =>
         {
-            foreach (var (id, score) in Enumerable.Reverse(sorted))
+            foreach (var (number, entry) in sorted.Index().Reverse())
             {
-                tx.Set(id, new Account(0));
-                tx.AddToIndex<Account>("all", id, score);
+                tx.Set(entry.Id, new Account(number));
             }
         });
 
         string? cursor = null;
         foreach (var (id, _) in sorted)
         {
-            var page = await Store.ListAsync<Account>("all", cursor, count: 1);
+            var page = await Store.ListAsync<Account>("all", null, cursor, count: 1);
             Assert.Equal(id, Assert.Single(page.Items).Key);
             cursor = page.Next;
         }

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.CompilerServices;
 using System.Text.Json;
 using StackExchange.Redis;
 
@@ -50,14 +49,12 @@ internal sealed class RecordFold
     /// <summary>Reads the first <paramref name="count"/> events of a record.</summary>
     /// <exception cref="InvalidDataException">An event is missing or cannot be read.</exception>
     public async IAsyncEnumerable<HistoryEntry> ReadAsync(
-        RecordType type, string id, long count, EventTypes events, Func<string, Task<StoredValue>> readAsync,
-        [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        RecordType type, string id, long count, EventTypes events, Func<string, Task<StoredValue>> readAsync)
     {
         var known = Starts.Keys.Concat(Steps.Keys).Select(events.Of).Distinct().ToDictionary(declared => declared.Name);
         long version = 0;
         while (version < count)
         {
-            cancellationToken.ThrowIfCancellationRequested();
             var reads = Enumerable.Range(1, (int)Math.Min(100, count - version)).Select(i => readAsync(AddressOf(type, id, version + i)));
             foreach (var stored in await Task.WhenAll(reads).ConfigureAwait(false))
             {
@@ -73,7 +70,4 @@ internal sealed class RecordFold
             }
         }
     }
-
-    public ValueTask<object?> FoldAsync(IAsyncEnumerable<HistoryEntry> history)
-        => history.AggregateAsync((object?)null, (state, entry) => Apply(state, entry.Event));
 }

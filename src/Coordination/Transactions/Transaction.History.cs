@@ -54,7 +54,8 @@ internal sealed partial class Transaction
         var version = Memberships.Of(await ReadFoldedAsync(type, type.KeyOf(id)).ConfigureAwait(false)).Version;
         // Events never change, so the commit needs to check only the record.
         var fold = RecordFold.Of(type);
-        var state = await fold.FoldAsync(fold.ReadAsync(type, id, version, store.Events, cache.GetAsync)).ConfigureAwait(false);
+        var state = await fold.ReadAsync(type, id, version, store.Events, cache.GetAsync)
+            .AggregateAsync((object?)null, (before, entry) => fold.Apply(before, entry.Event)).ConfigureAwait(false);
         if (state is not null)
         {
             WriteFolded(type, id, type.Serialize(state), version);

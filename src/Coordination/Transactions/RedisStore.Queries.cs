@@ -1,0 +1,111 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Coordination;
+
+// Reads indexes and histories outside of transactions.
+internal sealed partial class RedisStore
+{
+    // Limits the work for one page if many records have just expired.
+    private const int MaxListRounds = 50;
+
+    public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
+        string index, object? value = null, string? cursor = null, int count = 100, bool descending = false,
+        CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        OptionRange.Check(count, 1, MaxPage);
+        var type = records.Of<T>();
+        var declared = type.IndexOf(index, isUnique: false);
+        var list = declared.ListOf(value, id: null, records.Json);
+        var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var catalogs = type.Layout.Tags.Select(tag => storage.ReadAsync(IndexCatalog.KeyOf(type, tag), cancellationToken));
+        foreach (var stored in await Task.WhenAll(catalogs).ConfigureAwait(false))
+        {
+            new IndexCatalog(type, stored).ThrowIfNotBuilt(declared);
+        }
+
+        List<KeyValuePair<string, T>> items = [];
+        List<string> unreadable = [];
+        var hasMore = true;
+        for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
+        {
+            var size = round == 0 ? count : Math.Max(count, 100);
+            var parts = await Task.WhenAll(type.Layout.Tags.Select(
+                tag => storage.ListAsync(type.IndexKeyOf(list, tag), after, size + 1, descending, cancellationToken))).ConfigureAwait(false);
+            var found = parts.SelectMany(entries => entries).ToList();
+            var entries = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(size).ToList();
+            var reads = entries.ConvertAll(entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
+            var used = 0;
+            for (; used < entries.Count && items.Count < count; used++)
+            {
+                after = entries[used];
+                await AddAsync(after.Id, reads[used]).ConfigureAwait(false);
+            }
+            hasMore = used < found.Count;
+        }
+        return new(items, hasMore ? after!.ToCursor() : null) { UnreadableIds = unreadable };
+
+        async Task AddAsync(string id, Task<StoredValue> read)
+        {
+            var key = type.KeyOf(id);
+            try
+            {
+                // The entry may belong to a record that has expired, and another record may have its id by now.
+                var record = (await read.ConfigureAwait(false)).Value is { } bytes ? StoredRecord.Parse(key, bytes) : null;
+                if (Memberships.Of(record).Lists.Contains(list))
+                {
+                    items.Add(KeyValuePair.Create(id, (T)type.Read(key, record!)));
+                }
+            }
+            catch (InvalidDataException e)
+            {
+                logger.LogWarning(e, "The page of the index {Index} leaves out {Key}, which cannot be read.", index, key);
+                unreadable.Add(id);
+            }
+        }
+    }
+
+    public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
+        string id, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        var type = records.Of<T>();
+        var options = new TransactionOptions { Durability = Durability.Memory };
+        var version = await TransactAsync(tx => tx.GetVersionAsync<T>(id), options, cancellationToken).ConfigureAwait(false);
+        var history = RecordFold.Of(type).ReadAsync(type, id, version, events, key => storage.ReadAsync(key, cancellationToken));
+        await foreach (var entry in history.ConfigureAwait(false))
+        {
+            yield return entry;
+        }
+    }
+
+    public async Task<T?> GetAtVersionAsync<T>(string id, long version, CancellationToken cancellationToken = default)
+        where T : class
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(version);
+        var fold = RecordFold.Of(records.Of<T>());
+        object? state = null;
+        await foreach (var entry in ReadHistoryAsync<T>(id, cancellationToken).ConfigureAwait(false))
+        {
+            state = fold.Apply(state, entry.Event);
+            if (entry.Version == version)
+            {
+                return (T)state;
+            }
+        }
+        return null;
+    }
+
+    private static void ThrowIfInsideFunction()
+    {
+        if (Transaction.IsInsideFunction)
+        {
+            throw new InvalidOperationException("A transaction would not notice a change of this list. Read it before the transaction. To "
+                + "enforce a limit, keep the count in a record; see docs/records.md.");
+        }
+    }
+}
