@@ -14,7 +14,7 @@ builder.Services.AddSingleton<Stock>().AddSingleton<ProductFeed>();
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
 var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
 redis.Partition(partitions.Products)
-    .Record<Product>()
+    .Record<Product>(record => record.OrderedIndex(ProductExtensions.BySku))
     .Record<StockChange>()
     .Record<ReservedItems>()
     .Record<UnpaidItems>()

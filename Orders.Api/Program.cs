@@ -17,7 +17,7 @@ builder.Services.AddSingleton<IPaymentGateway, SimulatedPaymentGateway>();
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
 var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
 redis.Partition(partitions.Orders)
-    .Record<Order>()
+    .Record<Order>(OrderStore.DeclareIndexes)
     .Record<SimulatedPayment>()
     .Event<PaymentResult>(result => result.OrderId, options => options.Stream = "events:payments")
     .Event<PaymentOverdue>(overdue => overdue.OrderId, options => options.Stream = "events:payments")

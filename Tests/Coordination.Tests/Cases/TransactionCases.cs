@@ -11,7 +11,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [Fact]
     public async Task Records_events_timers_and_indexes_are_committed_together()
     {
-        await using var host = await StartAsync();
+        await using var host = await StartIndexedAsync(account => account.Balance > 1 ? 0 : null);
 
         var balance = await host.Store.TransactAsync(async tx =>
         {
@@ -19,7 +19,6 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
             tx.Set("brief", new Account(1), TimeSpan.FromHours(1));
             tx.Publish(new Credited("a", 5));
             tx.Schedule(new Credited("a"), TimeSpan.FromHours(1), "later");
-            tx.AddToIndex<Account>("all", "a");
             return await tx.BalanceAsync("a");
         });
 
@@ -34,7 +33,6 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
         {
             tx.Delete<Account>("a");
             tx.CancelScheduled<Credited>("later");
-            tx.RemoveFromIndex<Account>("all", "a");
         });
         Assert.Equal(0, await host.Database.KeyExistsAsync(
             [$"{_name}:{{default}}:a", $"{Stream}:schedule", $"{Stream}:scheduled", $"index:{_name}:{{default}}:all"]));
@@ -337,39 +335,38 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [InlineData(true)]
     public async Task Index_is_listed_in_pages_across_partitions_while_it_changes(bool descending)
     {
-        await using var host = await StartAsync(new Partitions("accounts", 3));
-        var entries = Enumerable.Range(0, 30).Select(i => new IndexEntry(i % 4 * 0.1, $"{"aBé"[i % 3]}{i}")).Order(IndexEntry.Order).ToList();
-        await Task.WhenAll(entries.Select(entry => host.Store.WriteAsync(tx =>
-        {
-            tx.Set(entry.Id, new Account());
-            tx.AddToIndex<Account>("all", entry.Id, entry.Score);
-        })));
+        await using var host = await StartIndexedAsync(account => account.Balance % 4 * 0.1, new Partitions("accounts", 3));
+        var entries = Enumerable.Range(0, 30).Select(i => new IndexEntry(i % 4 * 0.1, $"{"aBé"[i % 3]}{i}")).ToList();
+        await Task.WhenAll(entries.Select((entry, i) => host.Store.WriteAsync(tx => tx.Set(entry.Id, new Account(i)))));
+        entries.Sort(IndexEntry.Order);
 
         List<string> listed = [];
         string? cursor = null;
         for (var pages = 0; pages == 0 || cursor is not null; pages++)
         {
-            (var items, cursor) = await host.Store.ListAsync<Account>("all", cursor, 4, descending);
+            (var items, cursor) = await host.Store.ListAsync<Account>("all", null, cursor, 4, descending);
             listed.AddRange(items.Select(item => item.Key));
             if (pages % 2 == 0)
             {
-                await host.Store.WriteAsync(tx => tx.RemoveFromIndex<Account>("all", items[^1].Key));
+                await host.Store.WriteAsync(tx => tx.Delete<Account>(items[^1].Key));
             }
         }
 
         Assert.Equal((descending ? entries.AsEnumerable().Reverse() : entries).Select(entry => entry.Id), listed);
-        await Assert.ThrowsAsync<ArgumentException>("cursor", () => host.Store.ListAsync<Account>("all", "nonsense"));
+        await Assert.ThrowsAsync<ArgumentException>("cursor", () => host.Store.ListAsync<Account>("all", cursor: "nonsense"));
     }
 
     [Fact]
-    public async Task Index_forgets_a_record_that_no_longer_exists()
+    public async Task Index_forgets_an_expired_record()
     {
-        await using var host = await StartAsync();
-        await host.Store.WriteAsync(tx => tx.AddToIndex<Account>("all", "gone"));
+        await using var host = await StartIndexedAsync(account => account.Balance);
+        await host.Store.WriteAsync(tx => tx.Set("gone", new Account(), TimeSpan.FromHours(1)));
+        await host.Database.KeyExpireAsync($"{_name}:{{default}}:gone", TimeSpan.Zero);
 
         Assert.Empty((await host.Store.ListAsync<Account>("all")).Items);
 
-        Assert.False(await host.Database.KeyExistsAsync($"index:{_name}:{{default}}:all"));
+        await IndexSweeper.SweepAsync(host.Get<RedisStore>(), DateTimeOffset.UtcNow.AddDays(1), default);
+        Assert.Equal(0, await host.Database.KeyExistsAsync([$"index:{_name}:{{default}}:all", $"index:{_name}:{{default}}:@expiring"]));
     }
 
     [Fact]

@@ -115,8 +115,7 @@ internal sealed class TestClient : IAsyncDisposable
     public IRedisStore StoreOf<T>(TestTopic<T> topic)
         where T : class
     {
-        var progress = new RecordOptions();
-        Progress.Configure(progress, topic.Name, topic.Partitions);
+        var progress = new RecordOptions { Name = Progress.NameOf(topic.Name), Partitions = topic.Partitions };
         var json = JsonSerializerOptions.Web;
         return new RedisStore(
             _storage, Leases, new RecordTypes(new Dictionary<Type, RecordOptions> { [typeof(Progress)] = progress }, json),

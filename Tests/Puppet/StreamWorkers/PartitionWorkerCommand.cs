@@ -18,7 +18,7 @@ internal static class PartitionWorkerCommand
         return PuppetHost.RunAsync(arguments[0], redis => redis
             .ConfigureEvent<Numbered>(events => events.Stream = arguments[1])
             .ConfigureEvent<Numbered>(events => Numbered.Partition(events, partitions))
-            .Record<Progress>(record => Progress.Configure(record.Options, arguments[1], new Partitions("numbers", partitions)))
+            .Record<Progress>(record => record.Name(Progress.NameOf(arguments[1])).Options.Partitions = new("numbers", partitions))
             .AddHandler<Numbered, ProgressHandler>("g", group => group.MinIdle = minIdle));
     }
 

@@ -8,9 +8,8 @@ namespace AspireRedis.Puppet.StreamWorkers;
 /// <param name="FirstWrong">The first event that took effect twice or out of order; null if there is none.</param>
 public sealed record Progress(int Count = 0, int? FirstWrong = null)
 {
-    /// <summary>Puts the records into the partitions of a stream.</summary>
-    internal static void Configure(RecordOptions options, string stream, Partitions? partitions)
-        => (options.Name, options.Partitions) = ($"progress-{stream.Trim('{', '}')}", partitions);
+    /// <summary>Returns the name of the records that belong to a stream.</summary>
+    public static string NameOf(string stream) => $"progress-{stream.Trim('{', '}')}";
 
     public static Task AdvanceAsync(EventContext context, Numbered message, CancellationToken cancellationToken)
         => context.CommitAsync(async tx =>

@@ -49,7 +49,7 @@ public abstract class HistoryCases : TestHosts
         await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("ann", new Account(5))));
         await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Audited(""))));
         await old.WriteAsync(tx => tx.Set("plain", new Account(5)));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("plain", new Credited(""))));
+        await Assert.ThrowsAsync<InvalidDataException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("plain", new Credited(""))));
         Assert.Equal(1, await BalanceAsync());
     }
 

@@ -152,7 +152,7 @@ public abstract class IndexCases : TestHosts
         await old.WriteAsync(tx => Array.ForEach(["a", "b"], id => tx.Set(id, new Hold("ann", "x", 1))));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
 
-        await Record.ExceptionAsync(() => current.RewriteAsync<Hold>());
+        await Assert.ThrowsAsync<DuplicateValueException>(() => current.RewriteAsync<Hold>());
         await Assert.ThrowsAsync<InvalidOperationException>(() => current.FindAsync<Hold>("code", "x"));
 
         await current.WriteAsync(tx => tx.Delete<Hold>("a"));

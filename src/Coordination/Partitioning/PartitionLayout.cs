@@ -10,7 +10,8 @@ namespace AspireRedis.Coordination;
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
-internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false)
+/// <param name="indexes">The indexes that this process declares for a record type.</param>
+internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false, string indexes = "")
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
@@ -19,6 +20,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     private readonly string _text = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
     private long _validUntil;
+    private volatile string? _storedIndexes;
 
     /// <summary>Gets the hash tags of the partitions, ordered by number.</summary>
     public IReadOnlyList<string> Tags { get; }
@@ -27,7 +29,10 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     public string Name => name;
 
     /// <summary>Gets the description that is stored.</summary>
-    public string Text => type is null ? _text : $"{_text}\t{type}";
+    public string Text => type is null ? _text : $"{_text}\t{type}\t{indexes}".TrimEnd('\t');
+
+    /// <summary>Gets the indexes that the type's first writer has declared. Call <see cref="EnsureAsync"/> first.</summary>
+    public string FirstIndexes => _storedIndexes ?? indexes;
 
     public Partitions? Partitions => partitions;
 
@@ -42,6 +47,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
         => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
 
+    /// <summary>Checks the text in Redis, and notes its <see cref="FirstIndexes"/>.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
     /// <exception cref="InvalidOperationException">The stored text names another class.</exception>
     public void ThrowIfOther(string? stored)
@@ -51,7 +57,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             return;
         }
         var parts = stored.Split('\t');
-        if (type is not null && !isNamed && parts is [_, var owner] && owner != type.ToString())
+        if (type is not null && !isNamed && parts is [_, var owner, ..] && owner != type.ToString())
         {
             throw new InvalidOperationException($"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
                 + "Configure a Name: another one for separate data, or the same one if the class has moved or shares the data.");
@@ -61,6 +67,7 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
             throw new PartitionException($"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
                 + "in every service. To change them, use a new name.");
         }
+        _storedIndexes = parts.ElementAtOrDefault(2) ?? "";
     }
 
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)

@@ -2,8 +2,8 @@ using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Stores typed records in Redis, and changes them in transactions together with events, timers and indexes.</summary>
-/// <remarks>See docs/transactions.md. Safe for concurrent use.</remarks>
+/// <summary>Stores typed records in Redis, and changes them in transactions together with events and timers.</summary>
+/// <remarks>See docs/transactions.md and docs/records.md. Safe for concurrent use.</remarks>
 public interface IRedisStore
 {
     /// <summary>Runs a function, and commits either all of its changes or none.</summary>
@@ -82,11 +82,13 @@ public interface IRedisStore
 
     /// <summary>Stores all records of a type in its current form, so that you can then remove its upcasts and defaults.</summary>
     /// <remarks>
+    /// The call also builds new indexes, removes those that this process does not declare, and folds each history again.
     /// Each record has a transaction of its own, and keeps its time to live. Records that are up to date are only read, so a second
     /// call continues the work of an interrupted one. The Redis user needs <see cref="RedisAccessRules.ListsKeys"/>.
     /// <see cref="RedisCoordinationBuilder.AddRewrite"/> runs this method in the background.
     /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="DuplicateValueException">Two records have the same value in a new unique index.</exception>
     /// <exception cref="InvalidOperationException">Other instances keep writing the records in another form.</exception>
     /// <exception cref="CoordinationException">Redis is unavailable, or rejected a commit.</exception>
     Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
@@ -97,20 +99,44 @@ public interface IRedisStore
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default);
 
-    /// <summary>Returns a page of the records in an index, from all partitions. They are ordered by score, and then by id.</summary>
-    /// <remarks>
-    /// A page is not a snapshot. Entries whose record was deleted or has expired are removed here, so a page can be shorter than
-    /// <paramref name="count"/>, or empty, although more pages follow.
-    /// </remarks>
-    /// <param name="index">The name that was passed to <see cref="IRedisTransaction.AddToIndex"/>.</param>
+    /// <summary>Returns a page of the records in an index, from all partitions. They are in the index's order, and then by id.</summary>
+    /// <remarks>A page is not a snapshot. It names unreadable records in <see cref="Page{T}.UnreadableIds"/>.</remarks>
+    /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
+    /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
     /// <param name="count">The maximum number of records, from 1 to 1,000.</param>
-    /// <param name="descending">true to start with the highest score.</param>
+    /// <param name="descending">true to reverse the order.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The ids and the records.</returns>
-    /// <exception cref="ArgumentException">The cursor is invalid, or the count is out of range.</exception>
+    /// <exception cref="ArgumentException">The index is not declared, or the value, the cursor or the count is invalid.</exception>
+    /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index, string? cursor = null, int count = 100, bool descending = false, CancellationToken cancellationToken = default)
+        string index, object? value = null, string? cursor = null, int count = 100, bool descending = false,
+        CancellationToken cancellationToken = default)
+        where T : class;
+
+    /// <summary>Returns the id and the record that have a unique value; null if none. This is a transaction of its own.</summary>
+    /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
+    Task<KeyValuePair<string, T>?> FindAsync<T>(
+        string index, object value, string? partitionKey = null, CancellationToken cancellationToken = default)
+        where T : class
+        => TransactAsync(tx => tx.FindAsync<T>(index, value, partitionKey), null, cancellationToken);
+
+    /// <summary>Returns the events of a record, oldest first; none if the record does not exist.</summary>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="InvalidOperationException">The type has no history, or the caller is the function of a transaction.</exception>
+    /// <exception cref="InvalidDataException">An event cannot be read, or the record was deleted during the enumeration.</exception>
+    /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
+    IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(string id, CancellationToken cancellationToken = default)
+        where T : class;
+
+    /// <summary>Returns the fold of a record's first events; null if the record never had this version.</summary>
+    /// <param name="id">The id of the record.</param>
+    /// <param name="version">The number of events.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <inheritdoc cref="ReadHistoryAsync" path="/exception"/>
+    Task<T?> GetAtVersionAsync<T>(string id, long version, CancellationToken cancellationToken = default)
         where T : class;
 }

@@ -48,7 +48,7 @@ internal sealed class IndexCatalog(RecordType type, StoredValue stored)
         if (!IsBuilt(index))
         {
             throw new InvalidOperationException($"The index '{index.Name}' may lack records of '{type.Name}', because they were written "
-                + "without it. Call IRedisStore.RewriteAsync to build it.");
+                + "without it. Call IRedisStore.RewriteAsync to build it, and repair any unreadable records that it reports.");
         }
     }
 

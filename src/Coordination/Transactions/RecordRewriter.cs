@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The result of <see cref="IRedisStore.RewriteAsync"/>.</summary>
 /// <param name="Rewritten">The number of records that this call has rewritten.</param>
-/// <param name="UnreadableIds">The ids of up to 1,000 records that are unreadable, and were left unchanged.</param>
+/// <param name="UnreadableIds">The ids of up to 1,000 unreadable records. Until you repair or delete them, no new index is built.</param>
 public sealed record RewriteResult(long Rewritten, IReadOnlyList<string> UnreadableIds);
 
 /// <summary>One call of <see cref="IRedisStore.RewriteAsync"/>. The shapes of the records show its progress, so it stores none.</summary>
@@ -22,7 +22,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
     public async Task<RewriteResult> RunAsync(CancellationToken cancellationToken)
     {
         UnitOfWork.Suppress();
-        await store.Storage.EnsureAsync(_type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+        var finishBuildAsync = await IndexCatalog.BeginBuildAsync(store, _type, cancellationToken).ConfigureAwait(false);
         // A scan can miss keys during a failover or while slots move, so the last pass must find nothing to do.
         for (var pass = 0; pass < MaxPasses; pass++)
         {
@@ -33,10 +33,16 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
                 var results = await Task.WhenAll(keys.Select(key => RewriteAsync(key, cancellationToken))).ConfigureAwait(false);
                 _rewritten += results.Count(isRewritten => isRewritten);
             }
-            if (_rewritten == before)
+            if (_rewritten > before)
             {
-                return new RewriteResult(_rewritten, [.. _unreadable]);
+                continue;
             }
+            // A new index would lack the unreadable records.
+            if (_unreadable.Count == 0)
+            {
+                await finishBuildAsync().ConfigureAwait(false);
+            }
+            return new RewriteResult(_rewritten, [.. _unreadable]);
         }
         throw new InvalidOperationException($"Other code keeps writing '{_type.Name}' in another form. Upgrade all instances first.");
     }
@@ -50,6 +56,12 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
         }
         try
         {
+            if (_type.Options.Fold is not null)
+            {
+                // The shape does not reveal a changed function.
+                return await store.TransactAsync(tx => ((Transaction)tx).FoldAgainAsync(_type, id), null, cancellationToken)
+                    .ConfigureAwait(false);
+            }
             var value = await store.Storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
             if (StoredRecord.Parse(key, value.Value) is not { } stored || _type.IsCurrent(stored))
             {

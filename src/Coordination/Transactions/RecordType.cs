@@ -8,7 +8,7 @@ using System.Text.Unicode;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Builds the keys of a record type, and converts its values. Immutable and safe for concurrent use.</summary>
+/// <summary>Builds the keys of a record type, and converts its values. Safe for concurrent use.</summary>
 internal sealed class RecordType
 {
     private const int MaxIdBytes = 512;
@@ -23,9 +23,18 @@ internal sealed class RecordType
         {
             throw new InvalidOperationException($"The Version of the record {type} must be above each version in Upcast.");
         }
+        if (options.Partitions?.Count > 1 && options.Indexes.Values.Any(index => index.IsUnique && !index.IsPerPartitionKey))
+        {
+            throw new InvalidOperationException($"The record {type} has several partitions, so no transaction can check a Unique index. "
+                + "Use UniquePerPartitionKey, or keep the value in a record type without partitions.");
+        }
+        if (options.Fold is { Starts.Count: 0 })
+        {
+            throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
+        }
         Options = options;
         Name = TypeName.Of(type, options.Name);
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null);
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null, options.IndexLabels);
         Schema = new Schema(type, json);
         _earlier = options.Upcasts.ToDictionary(earlier => earlier.Key, earlier => new Schema(earlier.Value.Type, json));
         Shape = HashOf($"{options.Version} {Schema.Description} {options.Upkeep}");
@@ -42,6 +51,9 @@ internal sealed class RecordType
 
     /// <summary>Gets the <see cref="StoredRecord.Shape"/> of records that contain only what this process knows.</summary>
     public string Shape { get; }
+
+    /// <summary>Gets the <see cref="IndexCatalog"/> of each partition that this process has last read, by hash tag.</summary>
+    public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Returns the name of the lock in which callers wait for a record.</summary>
     /// <remarks>The suffix keeps an id such as <c>a:queue</c> apart from the queue of another record's lock.</remarks>
@@ -68,10 +80,30 @@ internal sealed class RecordType
         };
     }
 
-    public string IndexKeyOf(string index, string tag)
+    public string IndexKeyOf(string list, string tag) => $"index:{Name}:{tag}:{list}";
+
+    /// <summary>Returns the key of the notes for <see cref="IndexSweeper"/>, which are ordered by the expiry of their records.</summary>
+    public string SweepKeyOf(string tag) => IndexKeyOf("@expiring", tag);
+
+    /// <exception cref="ArgumentException">The type declares no such index.</exception>
+    public RecordIndex IndexOf(string index, bool isUnique)
     {
-        ArgumentException.ThrowIfNullOrEmpty(index);
-        return $"index:{Name}:{tag}:{index}";
+        if (!Options.Indexes.TryGetValue(index, out var declared))
+        {
+            throw new ArgumentException($"The record '{Name}' has no index '{index}'. Declare it with Record<T>(...).", nameof(index));
+        }
+        if (declared.IsUnique != isUnique)
+        {
+            throw new ArgumentException($"Use FindAsync if the index '{index}' is unique, and otherwise ListAsync.", nameof(index));
+        }
+        return declared;
+    }
+
+    /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
+    public byte[] Serialize(object value)
+    {
+        Schema.CheckFirstValue(value);
+        return Schema.Serialize(value);
     }
 
     /// <summary>Returns the id in a key; null if the key does not belong to a record of this type.</summary>
@@ -124,7 +156,7 @@ internal sealed class RecordType
             return null;
         }
         var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
-        if (earlier is not null && earlier.Shape != Shape && !write.FollowsDelete)
+        if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement)
         {
             record = KeepUnknown(KeyOf(write.Id), earlier, record);
         }
@@ -189,18 +221,22 @@ internal sealed class RecordTypes
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
     private readonly IReadOnlyDictionary<Type, RecordOptions> _configured;
-    private readonly JsonSerializerOptions _json;
 
     /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
     public RecordTypes(IReadOnlyDictionary<Type, RecordOptions> configured, JsonSerializerOptions json)
     {
         _configured = configured;
-        _json = StoredJson.From(json);
+        Json = StoredJson.From(json);
         foreach (var type in configured.Keys)
         {
             TypeName.ThrowIfNotRoot(type, Of(type).Schema.Json.Type);
         }
     }
+
+    public JsonSerializerOptions Json { get; }
+
+    /// <summary>Gets the types that declare an index.</summary>
+    public IEnumerable<RecordType> Indexed => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count > 0);
 
     /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>
@@ -213,12 +249,12 @@ internal sealed class RecordTypes
 
     private RecordType Create(Type type)
     {
-        var root = StoredJson.RootOf(type, _json);
+        var root = StoredJson.RootOf(type, Json);
         if (root != type)
         {
             return Of(root);
         }
-        var created = new RecordType(type, _configured.GetValueOrDefault(type) ?? new RecordOptions(), _json);
+        var created = new RecordType(type, _configured.GetValueOrDefault(type) ?? new RecordOptions(), Json);
         var owner = _names.GetOrAdd(created.Name, type);
         return owner == type ? created : throw TypeName.Clash(created.Name, owner, type);
     }

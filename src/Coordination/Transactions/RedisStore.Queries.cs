@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
@@ -27,14 +28,15 @@ internal sealed partial class RedisStore
             new IndexCatalog(type, stored).ThrowIfNotBuilt(declared);
         }
 
+        var keys = type.Layout.Tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
         List<string> unreadable = [];
         var hasMore = true;
         for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
         {
             var size = round == 0 ? count : Math.Max(count, 100);
-            var parts = await Task.WhenAll(type.Layout.Tags.Select(
-                tag => storage.ListAsync(type.IndexKeyOf(list, tag), after, size + 1, descending, cancellationToken))).ConfigureAwait(false);
+            var parts = await Task.WhenAll(keys.Select(key => storage.ListAsync(key, after, size + 1, descending, cancellationToken)))
+                .ConfigureAwait(false);
             var found = parts.SelectMany(entries => entries).ToList();
             var entries = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(size).ToList();
             var reads = entries.ConvertAll(entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
@@ -54,10 +56,10 @@ internal sealed partial class RedisStore
             try
             {
                 // The entry may belong to a record that has expired, and another record may have its id by now.
-                var record = (await read.ConfigureAwait(false)).Value is { } bytes ? StoredRecord.Parse(key, bytes) : null;
-                if (Memberships.Of(record).Lists.Contains(list))
+                var record = StoredRecord.Parse(key, (await read.ConfigureAwait(false)).Value);
+                if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
                 {
-                    items.Add(KeyValuePair.Create(id, (T)type.Read(key, record!)));
+                    items.Add(KeyValuePair.Create(id, item));
                 }
             }
             catch (InvalidDataException e)

@@ -2,12 +2,11 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
-using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Starts a <see cref="TransactionCall{T}"/> for each transaction, and reads records outside of transactions.</summary>
-internal sealed class RedisStore(
+internal sealed partial class RedisStore(
     IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, TimeProvider clock,
     ILogger logger) : IRedisStore, IMarkStore
 {
@@ -86,38 +85,6 @@ internal sealed class RedisStore(
         return type.Deserialize<T>(key, stored.Value);
     }
 
-    public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index, string? cursor = null, int count = 100, bool descending = false, CancellationToken cancellationToken = default)
-        where T : class
-    {
-        OptionRange.Check(count, 1, MaxPage);
-        var (type, after) = (records.Of<T>(), cursor is null ? null : IndexEntry.FromCursor(cursor));
-        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
-        var found = (await Task.WhenAll(type.Layout.Tags.Select(
-            tag => storage.ListAsync(type.IndexKeyOf(index, tag), after, count + 1, descending, cancellationToken))).ConfigureAwait(false))
-            .SelectMany(entries => entries).ToList();
-        var page = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(count).ToList();
-        var reads = page.ConvertAll(entry => (entry.Id, Task: GetListedAsync<T>(index, entry.Id, cancellationToken).Observed()));
-        List<KeyValuePair<string, T>> items = [];
-        List<string> unreadable = [];
-        foreach (var (id, read) in reads)
-        {
-            try
-            {
-                if (await read.ConfigureAwait(false) is { } value)
-                {
-                    items.Add(new(id, value));
-                }
-            }
-            catch (InvalidDataException e)
-            {
-                logger.LogWarning(e, "The unreadable record {Id} was left out of a page of the index {Index}.", id, index);
-                unreadable.Add(id);
-            }
-        }
-        return new(items, found.Count > count ? page[^1].ToCursor() : null) { UnreadableIds = unreadable };
-    }
-
     public Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
         where T : class
         => new RecordRewriter<T>(this, logger).RunAsync(cancellationToken);
@@ -163,7 +130,7 @@ internal sealed class RedisStore(
         }
     }
 
-    /// <summary>Names a transaction after its record types. Without records, uses the types of its events and indexes instead.</summary>
+    /// <summary>Names a transaction after its record types. Without records, uses the types of its events instead.</summary>
     private static string SpanNameOf(Transaction? run, bool usesMarks)
     {
         if (run is null)
@@ -180,34 +147,5 @@ internal sealed class RedisStore(
             names.Add("marks");
         }
         return $"transaction {string.Join(", ", names)}".TrimEnd();
-    }
-
-    /// <summary>Returns a record in an index. If it no longer exists, removes its entry.</summary>
-    private async Task<T?> GetListedAsync<T>(string index, string id, CancellationToken cancellationToken)
-        where T : class
-    {
-        var value = await ReadAsync<T>(id, cancellationToken).ConfigureAwait(false);
-        if (value is not null || Transaction.IsInsideFunction)
-        {
-            return value;
-        }
-        UnitOfWork.Suppress();
-        try
-        {
-            return await TransactAsync(async tx =>
-            {
-                var current = await tx.GetAsync<T>(id).ConfigureAwait(false);
-                if (current is null)
-                {
-                    tx.RemoveFromIndex<T>(index, id);
-                }
-                return current;
-            }, new() { Durability = Durability.Memory }, cancellationToken).ConfigureAwait(false);
-        }
-        catch (RedisServerException e)
-        {
-            logger.LogDebug(e, "Could not remove {Id} from the index {Index}. This user may only read.", id, index);
-            return null;
-        }
     }
 }

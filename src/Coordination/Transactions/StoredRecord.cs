@@ -41,5 +41,9 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
 /// <param name="Id">The id of the record.</param>
 /// <param name="Json">The new value; null to delete the record.</param>
 /// <param name="TimeToLive">The time to live; null to keep it, or infinite to remove it.</param>
-/// <param name="FollowsDelete">true if the transaction has deleted the record before, so that nothing of it is kept.</param>
-internal sealed record RecordWrite(RecordType Type, string Id, byte[]? Json, TimeSpan? TimeToLive, bool FollowsDelete = false);
+/// <param name="IsReplacement">true to keep nothing of the earlier JSON, for example because the transaction has deleted it.</param>
+internal sealed record RecordWrite(RecordType Type, string Id, byte[]? Json, TimeSpan? TimeToLive, bool IsReplacement = false)
+{
+    /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
+    public long HistoryVersion { get; init; }
+}

@@ -30,7 +30,7 @@ internal sealed partial class Transaction
             var fields = PublishEntry(message, headers: null, eventId: null);
             version++;
             Write(RecordFold.AddressOf(type, id, version), RecordFold.Encode(fields), timeToLive: null);
-            WriteFolded(type, id, json, version);
+            WriteRecord(new RecordWrite(type, id, json, TimeToLive: null) { HistoryVersion = version });
             return version;
         }
     }
@@ -48,19 +48,30 @@ internal sealed partial class Transaction
         }
     }
 
-    /// <summary>Replaces a record with the fold of its history. Returns false if it does not exist.</summary>
+    /// <summary>Replaces a record with the fold of its history. Returns false if that changes nothing.</summary>
     public async Task<bool> FoldAgainAsync(RecordType type, string id)
     {
-        var version = Memberships.Of(await ReadFoldedAsync(type, type.KeyOf(id)).ConfigureAwait(false)).Version;
+        var key = type.KeyOf(id);
+        if (await ReadFoldedAsync(type, key).ConfigureAwait(false) is not { } earlier)
+        {
+            return false;
+        }
+        if (earlier.Version > type.Options.Version)
+        {
+            throw new InvalidDataException($"The record '{key}' has the newer version {earlier.Version}. Upgrade this instance.");
+        }
         // Events never change, so the commit needs to check only the record.
         var fold = RecordFold.Of(type);
+        var version = Memberships.Of(earlier).Version;
         var state = await fold.ReadAsync(type, id, version, store.Events, cache.GetAsync)
             .AggregateAsync((object?)null, (before, entry) => fold.Apply(before, entry.Event)).ConfigureAwait(false);
-        if (state is not null)
+        var json = type.Serialize(state!);
+        if (earlier.Shape == type.Shape && earlier.Json.Span.SequenceEqual(json))
         {
-            WriteFolded(type, id, type.Serialize(state), version);
+            return false;
         }
-        return state is not null;
+        WriteRecord(new RecordWrite(type, id, json, TimeToLive: null, IsReplacement: true) { HistoryVersion = version });
+        return true;
     }
 
     private async Task<StoredRecord?> ReadFoldedAsync(RecordType type, string key)
@@ -74,7 +85,7 @@ internal sealed partial class Transaction
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
         if (earlier is not null && Memberships.Of(earlier).Version == 0)
         {
-            throw new InvalidOperationException($"'{key}' was written without a history. Delete it, and then append its first event.");
+            throw new InvalidDataException($"'{key}' was written without a history. Delete it, and then append its first event.");
         }
         return earlier;
     }

@@ -13,7 +13,7 @@ internal sealed partial class Transaction
     {
         var type = store.Records.Of<T>();
         var declared = type.IndexOf(index, isUnique: true);
-        if (declared.IsPerPartitionKey == partitionKey is null)
+        if (declared.IsPerPartitionKey == (partitionKey is null))
         {
             throw new ArgumentException("Pass a partition key if, and only if, the index is UniquePerPartitionKey.", nameof(partitionKey));
         }
@@ -32,8 +32,13 @@ internal sealed partial class Transaction
         if (id is null)
         {
             id = await ReadHolderAsync(type, tag, list).ConfigureAwait(false);
-            if (id is null || Array.Exists(own, write => write.Id == id)
-                || !Memberships.Of(await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false)).Lists.Contains(list))
+            if (id is null || Array.Exists(own, write => write.Id == id))
+            {
+                return null;
+            }
+            // The holder may have expired, and another record may have its id by now.
+            var holder = await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false);
+            if (!Memberships.Of(holder).Lists.Contains(list))
             {
                 return null;
             }
@@ -45,7 +50,12 @@ internal sealed partial class Transaction
     public async ValueTask<IndexCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
         var key = IndexCatalog.KeyOf(type, tag);
-        if (!commit.IsFirstRun || !type.Catalogs.TryGetValue(tag, out var stored))
+        if (commit.IsFirstRun && type.Catalogs.TryGetValue(tag, out var stored))
+        {
+            // The copy may be outdated, so even a commit with no other read needs its check.
+            commit.MayHaveUncommittedReads = true;
+        }
+        else
         {
             stored = await cache.GetAsync(key).ConfigureAwait(false);
             type.Catalogs[tag] = stored;
@@ -96,7 +106,7 @@ internal sealed partial class Transaction
     {
         var type = write.Type;
         // A record with this shape needs no check: the rewrite that builds another index has yet to visit it.
-        var hasOwnShape = earlier?.Shape == type.Schema.Shape;
+        var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
         if (!hasOwnShape)
         {
             await CheckCatalogAsync(write).ConfigureAwait(false);
@@ -192,7 +202,8 @@ internal sealed partial class Transaction
             return [];
         }
         var record = write.Type.Schema.Deserialize(write.Json);
-        return [.. write.Type.Options.Indexes.Values.Select(index => index.Place(record, write.Id, store.Records.Json)).OfType<Placement>()];
+        var places = write.Type.Options.Indexes.Values.Select(index => index.Place(record, write.Id, store.Records.Json));
+        return [.. places.OfType<Placement>()];
     }
 
     private void Leave(RecordType type, string id, string list)

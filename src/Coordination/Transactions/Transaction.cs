@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// <param name="store">The store.</param>
 /// <param name="commit">The object that collects the reads and changes.</param>
 /// <param name="cache">The source of the values.</param>
-internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
+internal sealed partial class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
 {
     private static readonly AsyncLocal<Transaction?> s_running = new();
 
@@ -63,8 +63,11 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
         }
         var type = store.Records.Of<T>();
-        type.Schema.CheckFirstValue(value);
-        WriteRecord(new RecordWrite(type, id, type.Schema.Serialize(value), timeToLive));
+        if (type.Options.Fold is not null)
+        {
+            throw new InvalidOperationException($"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
+        }
+        WriteRecord(new RecordWrite(type, id, type.Serialize(value), timeToLive));
     }
 
     public void Delete<T>(string id)
@@ -82,10 +85,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
-        var type = store.Events.Of(message.GetType());
-        var part = type.PartOf(type.PartitionKeyOf(message));
-        var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
+        PublishEntry(message, headers, eventId);
     }
 
     public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
@@ -124,15 +124,6 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
             commit.Changes.Add(new Change.Send(type, payload));
         }
     }
-
-    public void AddToIndex<T>(string index, string id, double score = 0)
-        where T : class
-        => ChangeIndex<T>(index, id, double.IsFinite(score) ? score
-            : throw new ArgumentOutOfRangeException(nameof(score), score, "The score must be a finite number."));
-
-    public void RemoveFromIndex<T>(string index, string id)
-        where T : class
-        => ChangeIndex<T>(index, id, null);
 
     public void Use(string key)
     {
@@ -204,25 +195,33 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     /// <exception cref="InvalidDataException">A write would lose a part of the stored record.</exception>
     public async ValueTask CompleteRecordsAsync()
     {
-        List<KeyValuePair<string, RecordWrite>> toRead = [];
+        KeyValuePair<string, RecordWrite>[] writes;
         lock (_lock)
         {
-            foreach (var (key, write) in RecordWrites)
-            {
-                if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && !cache.Contains(key))
-                {
-                    // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
-                    commit.Shapes[key] = write.Type.Shape;
-                    continue;
-                }
-                Prefetch(key);
-                toRead.Add(new(key, write));
-            }
+            writes = [.. RecordWrites];
         }
-        foreach (var (key, write) in toRead)
+        foreach (var (key, write) in writes)
         {
-            await CompleteAsync(key, write).ConfigureAwait(false);
+            if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && cache.Find(key) is null)
+            {
+                // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
+                commit.Shapes[key] = write.Type.Shape;
+                continue;
+            }
+            Prefetch(key);
         }
+        foreach (var (key, write) in writes)
+        {
+            if (commit.Shapes.ContainsKey(key))
+            {
+                await CheckCatalogAsync(write).ConfigureAwait(false);
+                continue;
+            }
+            var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
+            var memberships = await UpdateMembershipsAsync(key, write, earlier).ConfigureAwait(false);
+            Store(key, write, earlier, memberships);
+        }
+        await ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
 
     public void DiscardChanges()
@@ -230,7 +229,9 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         lock (_lock)
         {
             RecordWrites.Clear();
+            _claims = null;
             commit.Shapes.Clear();
+            commit.AbsentWithLock.Clear();
             commit.Writes.Clear();
             commit.Changes.Clear();
             Layouts.Clear();
@@ -265,6 +266,16 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     }
 
     private static string NewId() => Guid.CreateVersion7().ToString();
+
+    /// <summary>Publishes an event, and returns the fields of its entry.</summary>
+    private RedisValue[] PublishEntry(object message, IReadOnlyDictionary<string, string>? headers, string? eventId)
+    {
+        var type = store.Events.Of(message.GetType());
+        var part = type.PartOf(type.PartitionKeyOf(message));
+        var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
+        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
+        return fields;
+    }
 
     private void Schedule(object message, DateTimeOffset dueAt, TimeSpan? delay, string? key, IReadOnlyDictionary<string, string>? headers)
     {
@@ -303,12 +314,6 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
-    private void ChangeIndex<T>(string index, string id, double? score)
-    {
-        var type = store.Records.Of<T>();
-        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Layout);
-    }
-
     private void WriteRecord(RecordWrite write)
     {
         var key = write.Type.KeyOf(write.Id);
@@ -316,8 +321,8 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         {
             if (RecordWrites.TryGetValue(key, out var before))
             {
-                var followsDelete = before.FollowsDelete || before.Json is null;
-                write = write with { TimeToLive = write.TimeToLive ?? before.TimeToLive, FollowsDelete = followsDelete };
+                var isReplacement = before.IsReplacement || before.Json is null;
+                write = write with { TimeToLive = write.TimeToLive ?? before.TimeToLive, IsReplacement = isReplacement };
             }
             Store(key, write, earlier: null, memberships: "");
             RecordWrites[key] = write;
@@ -326,12 +331,9 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
-    private async ValueTask CompleteAsync(string key, RecordWrite write)
-    {
-        var earlier = StoredRecord.Parse(key, await ReadStoredAsync(key).ConfigureAwait(false));
-        var memberships = earlier?.Memberships ?? "";
-        Store(key, write, earlier, memberships);
-    }
+    /// <summary>Returns the record that a key had before this transaction; null if there was none.</summary>
+    private async ValueTask<StoredRecord?> ReadEarlierAsync(string key)
+        => StoredRecord.Parse(key, await ReadStoredAsync(key).ConfigureAwait(false));
 
     private void Store(string key, RecordWrite write, StoredRecord? earlier, string memberships)
     {
