@@ -35,15 +35,20 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Record_expires_unless_it_is_set_again_without_a_time()
+    public async Task Update_keeps_the_time_to_live_unless_it_sets_another()
     {
         await StartAsync();
         await Store.WriteAsync(tx => tx.Set("kept", new Account(1), s_brief));
-        await Store.WriteAsync(tx => tx.Set("kept", new Account(2)));
+        await Store.WriteAsync(tx => tx.Set("kept", new Account(2), Timeout.InfiniteTimeSpan));
+        await Store.WriteAsync(tx => tx.Set("code", new Account(1), TimeSpan.FromHours(1)));
+        await Store.TransactAsync(tx => CreditAsync(tx, "code"));
+        await Store.WriteAsync(tx => tx.Set("code", new Account(3)));
+        await Store.WriteAsync(tx => tx.Set("brief", new Account(3), TimeSpan.FromHours(1)));
         await Store.WriteAsync(tx => tx.Set("brief", new Account(3), s_brief));
 
         await SoonAsync(async () => Assert.Null(await BalanceAsync("brief")));
 
+        Assert.NotNull(await Get<IStorage>().TimeToLiveAsync("account:{default}:code"));
         Assert.Equal(2, await BalanceAsync("kept"));
     }
 

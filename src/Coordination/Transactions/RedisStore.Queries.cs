@@ -104,7 +104,7 @@ internal sealed partial class RedisStore
 
     private static void ThrowIfInsideFunction()
     {
-        if (Transaction.IsInsideFunction)
+        if (FunctionScope.IsInside)
         {
             throw new InvalidOperationException("A transaction would not notice a change of this list. Read it before the transaction. To "
                 + "enforce a limit, keep the count in a record; see docs/records.md.");
