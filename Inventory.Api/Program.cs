@@ -14,15 +14,17 @@ builder.Services.AddSingleton<AbandonedLineCounter>();
 builder.Services.AddSingleton<ProductFeed>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
-builder.AddRedisCoordination().AddShopContracts(partitions)
-    .ConfigureRecord<Product>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<StockChange>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ReservedItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<UnpaidItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<AbandonedLines>(record => record.Partitions = partitions.Products)
-    .ConfigureEvent<ItemsSold>(e => (e.Partitions, e.PartitionKey, e.RetentionPeriod) = (partitions.Products, sold => sold.Sku, TimeSpan.FromDays(400)))
-    .AddBatchHandler<OrderPaid, Settlement>("stock")
+var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+redis.Partition(partitions.Products)
+    .Record<Product>(ProductExtensions.DeclareIndexes)
+    .Record<StockChange>()
+    .Record<ReservedItems>()
+    .Record<UnpaidItems>()
+    .Record<AbandonedLines>()
+    .Record<ProductSales>()
+    // The sales figures can be rebuilt from these events.
+    .Event<ItemsSold>(sold => sold.Sku, options => options.RetentionPeriod = TimeSpan.FromDays(400));
+redis.AddBatchHandler<OrderPaid, Settlement>("stock")
     .AddHandler<ReservationPaid, Settlement>("stock")
     .AddHandler<OrderEnded, Settlement>("stock")
     // Reminders are repeated, so they would take much memory if they were kept.

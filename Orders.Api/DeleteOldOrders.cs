@@ -12,12 +12,12 @@ internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOpt
         await DeleteAsync(OrderStore.Paid, context.Occurrence - options.Value.RetentionPeriod, cancellationToken);
     }
 
-    private async Task DeleteAsync(string outcome, DateTimeOffset endedBefore, CancellationToken cancellationToken)
+    private async Task DeleteAsync(string index, DateTimeOffset endedBefore, CancellationToken cancellationToken)
     {
         string? cursor = null;
         do
         {
-            var page = await store.ListAsync<Order>(outcome, cursor, cancellationToken: cancellationToken);
+            var page = await store.ListAsync<Order>(index, cursor: cursor, cancellationToken: cancellationToken);
             var oldOrders = page.Items.Select(item => item.Value).Where(order => order.ChangedAt <= endedBefore).ToList();
             await Task.WhenAll(oldOrders.Select(order => orders.DeleteAsync(order, cancellationToken)));
             if (oldOrders.Count < page.Items.Count)

@@ -56,22 +56,18 @@ internal sealed record OrderChange(Order Order, params object[] Events);
 /// <param name="Steps">The history of the order. The last step has the current status.</param>
 internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<OrderStep> Steps)
 {
-    [JsonIgnore]
     public OrderStatus Status => Steps[^1].Status;
 
-    [JsonIgnore]
     public DateTimeOffset PlacedAt => Steps[0].At;
 
-    [JsonIgnore]
     public DateTimeOffset ChangedAt => Steps[^1].At;
 
-    [JsonIgnore]
     public bool IsOpen => Status is OrderStatus.Placed or OrderStatus.AwaitingPayment;
 
-    [JsonIgnore]
     public bool HasEndedUnpaid => Status is OrderStatus.Rejected or OrderStatus.Cancelled;
 
-    [JsonIgnore]
+    public bool WasPaid => Status is OrderStatus.Confirmed or OrderStatus.Refunded;
+
     public decimal Total => Lines.Sum(line => line.Quantity * line.UnitPrice);
 
     /// <summary>Returns the stand-in for an order that does not exist. Once it is stored, that order can no longer be placed.</summary>

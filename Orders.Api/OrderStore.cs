@@ -18,6 +18,12 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     // The state machine tolerates duplicates, so Redis need not remember which events have been applied.
     private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
 
+    /// <summary>Declares the indexes. An order's id begins with its time, so a customer's list needs no other order.</summary>
+    public static void DeclareIndexes(RecordBuilder<Order> record) => record
+        .Index(OfCustomer, order => order.UserId)
+        .OrderedIndex(Paid, order => order.WasPaid ? order.ChangedAt : null)
+        .OrderedIndex(Unpaid, order => order.HasEndedUnpaid ? order.ChangedAt : null);
+
     /// <summary>Returns an order that a customer may see; otherwise, null.</summary>
     public async Task<Order?> FindAsync(string orderId, CancellationToken cancellationToken = default)
     {
@@ -31,7 +37,7 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
 
     /// <summary>Returns a page of a customer's orders, newest first.</summary>
     public Task<Page<KeyValuePair<string, Order>>> ListAsync(string userId, string? cursor, int limit, CancellationToken cancellationToken)
-        => store.ListAsync<Order>($"{OfCustomer}/{userId}", cursor, limit, descending: true, cancellationToken);
+        => store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken);
 
     /// <summary>Stores a new order, and publishes its event.</summary>
     /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
@@ -44,7 +50,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
         tx.Set(order.OrderId, order);
         tx.Set(order.OrderId, recipient);
-        tx.AddToIndex<Order>($"{OfCustomer}/{order.UserId}", order.OrderId, order.PlacedAt.ToUnixTimeMilliseconds());
         tx.Publish(new OrderPlaced(order.OrderId, order.UserId!, order.Total));
         return true;
     }
@@ -74,7 +79,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
         tx.Set(orderId, order with { UserId = null });
         tx.Delete<Recipient>(orderId);
-        tx.RemoveFromIndex<Order>($"{OfCustomer}/{order.UserId}", orderId);
         tx.Send(new OrderChanged(orderId));
     }, cancellationToken);
 
@@ -88,8 +92,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
         tx.Delete<Order>(order.OrderId);
         tx.Delete<Recipient>(order.OrderId);
-        tx.RemoveFromIndex<Order>($"{OfCustomer}/{order.UserId}", order.OrderId);
-        tx.RemoveFromIndex<Order>(order.HasEndedUnpaid ? Unpaid : Paid, order.OrderId);
     }, s_repeatable, cancellationToken);
 
     private static void Publish(IRedisTransaction tx, OrderChange change)
@@ -114,14 +116,6 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         {
             tx.Set(orderId, order);
             tx.Send(new OrderChanged(orderId));
-            if (!order.IsOpen)
-            {
-                if (stored is { HasEndedUnpaid: true })
-                {
-                    tx.RemoveFromIndex<Order>(Unpaid, orderId);
-                }
-                tx.AddToIndex<Order>(order.HasEndedUnpaid ? Unpaid : Paid, orderId, order.ChangedAt.ToUnixTimeMilliseconds());
-            }
         }
 
         if (order.Status == OrderStatus.AwaitingPayment)

@@ -1,5 +1,4 @@
 using System.ComponentModel.DataAnnotations;
-using System.Text.Json.Serialization;
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 
@@ -35,7 +34,6 @@ public sealed record StockRequest(
 internal sealed record Product(
     string Sku, string Name, decimal Price, long OnHand = 0, long Reserved = 0, long LastSale = 0, bool IsWithdrawn = false)
 {
-    [JsonIgnore]
     public long Available => Math.Max(0, OnHand - Reserved);
 
     public ProductView ToView() => new(Sku, Name, Price, OnHand, Reserved, Available);
@@ -63,8 +61,18 @@ internal sealed record ProductChanged(string Sku);
 
 internal static class ProductExtensions
 {
-    /// <summary>The index of the products that are offered. All scores are equal, so it is ordered by SKU.</summary>
-    public const string BySku = "by-sku";
+    private const string IsOffered = "is-offered";
+
+    public static void DeclareIndexes(RecordBuilder<Product> record) => record.Index(IsOffered, product => !product.IsWithdrawn);
+
+    /// <summary>Returns a page of the products that are offered, ordered by SKU.</summary>
+    public static async Task<ProductPage> ListProductsAsync(
+        this IRedisStore store, string? cursor, int limit, CancellationToken cancellationToken)
+    {
+        var page = await store.ListAsync<Product>(IsOffered, value: true, cursor, limit, cancellationToken: cancellationToken);
+        var views = page.Items.Select(item => item.Value.ToView()).ToList();
+        return new ProductPage(views, page.Next);
+    }
 
     /// <summary>Stores a product, and announces the change to the browsers.</summary>
     public static void Save(this IRedisTransaction tx, Product product)

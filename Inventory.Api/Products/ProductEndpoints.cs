@@ -69,7 +69,6 @@ internal static class ProductEndpoints
             var product = earlier ?? new Product(sku, request.Name, price);
             product = product with { Name = request.Name, Price = price, IsWithdrawn = false };
             tx.Save(product);
-            tx.AddToIndex<Product>(ProductExtensions.BySku, sku);
             return new SavedProduct(product, IsNew: earlier is null || earlier.IsWithdrawn);
         }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
 
@@ -103,7 +102,6 @@ internal static class ProductEndpoints
                 return Preconditions.Failed;
             }
             tx.Save(product with { IsWithdrawn = true });
-            tx.RemoveFromIndex<Product>(ProductExtensions.BySku, sku);
             return TypedResults.NoContent();
         }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
     }
@@ -114,16 +112,15 @@ internal static class ProductEndpoints
         [Range(1, 100, ErrorMessage = "limit must be a whole number from 1 to 100.")] int limit = 20,
         CancellationToken cancellationToken = default)
     {
-        var page = await store.ListAsync<Product>(ProductExtensions.BySku, cursor, limit, cancellationToken: cancellationToken);
-        var views = page.Items.Select(item => item.Value.ToView()).ToList();
-        return TypedResults.Ok(new ProductPage(views, page.Next));
+        var page = await store.ListProductsAsync(cursor, limit, cancellationToken);
+        return TypedResults.Ok(page);
     }
 
     private static async Task<Results<ServerSentEventsResult<ProductView>, ProblemHttpResult>> StreamAsync(
         IRedisStore store, ProductFeed feed, LiveStreams streams, HttpResponse response, CancellationToken cancellationToken)
     {
         // Reads first, so that the response is 503 instead of an empty stream if Redis is unavailable.
-        await store.ListAsync<Product>(ProductExtensions.BySku, count: 1, cancellationToken: cancellationToken);
+        await store.ListProductsAsync(cursor: null, limit: 1, cancellationToken);
         return streams.Answer<ProductView>(response, feed.StreamAsync);
     }
 

@@ -6,18 +6,22 @@ using AspireRedis.ServiceDefaults;
 namespace AspireRedis.Inventory.Products;
 
 /// <summary>Sends the first 1,000 products to browsers, and then each one that has changed or has left this list.</summary>
-internal sealed class ProductFeed(IRedisStore store, IChannels channels) : LiveView<ProductChanged, Dictionary<string, ProductView>>(channels)
+internal sealed class ProductFeed(IRedisStore store, IChannels channels)
+    : LiveView<ProductChanged, Dictionary<string, ProductView>>(channels)
 {
+    // All browsers watch the same list.
+    private const string Key = "products";
+
     public override async Task<Dictionary<string, ProductView>> ReadAsync(string key)
     {
-        var page = await store.ListAsync<Product>(key, count: 1000);
-        return page.Items.ToDictionary(item => item.Key, item => item.Value.ToView());
+        var page = await store.ListProductsAsync(cursor: null, limit: 1000, CancellationToken.None);
+        return page.Products.ToDictionary(product => product.Sku);
     }
 
     public async IAsyncEnumerable<SseItem<ProductView>> StreamAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         Dictionary<string, ProductView> sent = [];
-        await foreach (var current in WatchAsync(ProductExtensions.BySku, cancellationToken))
+        await foreach (var current in WatchAsync(Key, cancellationToken))
         {
             foreach (var product in current.Values.Except(sent.Values))
             {
@@ -31,5 +35,5 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels) : LiveV
         }
     }
 
-    protected override string KeyOf(ProductChanged message) => ProductExtensions.BySku;
+    protected override string KeyOf(ProductChanged message) => Key;
 }

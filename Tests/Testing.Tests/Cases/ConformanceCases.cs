@@ -35,15 +35,20 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Record_expires_unless_it_is_set_again_without_a_time()
+    public async Task Update_keeps_the_time_to_live_unless_it_sets_another()
     {
         await StartAsync();
         await Store.WriteAsync(tx => tx.Set("kept", new Account(1), s_brief));
-        await Store.WriteAsync(tx => tx.Set("kept", new Account(2)));
+        await Store.WriteAsync(tx => tx.Set("kept", new Account(2), Timeout.InfiniteTimeSpan));
+        await Store.WriteAsync(tx => tx.Set("code", new Account(1), TimeSpan.FromHours(1)));
+        await Store.TransactAsync(tx => CreditAsync(tx, "code"));
+        await Store.WriteAsync(tx => tx.Set("code", new Account(3)));
+        await Store.WriteAsync(tx => tx.Set("brief", new Account(3), TimeSpan.FromHours(1)));
         await Store.WriteAsync(tx => tx.Set("brief", new Account(3), s_brief));
 
         await SoonAsync(async () => Assert.Null(await BalanceAsync("brief")));
 
+        Assert.NotNull(await Get<IStorage>().TimeToLiveAsync("account:{default}:code"));
         Assert.Equal(2, await BalanceAsync("kept"));
     }
 
@@ -52,20 +57,19 @@ public abstract class ConformanceCases : TestHosts
     [InlineData(true, "b a z")]
     public async Task Index_is_paged_by_score_and_id_without_removed_records(bool descending, string expected)
     {
-        await StartAsync();
+        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", a => a.Balance < 0 ? null : a.Balance)));
         await Store.WriteAsync(tx =>
         {
             foreach (var (id, score) in new[] { ("b", 2), ("a", 2), ("z", 1), ("deleted", 3), ("removed", 0) })
             {
-                tx.Set(id, new Account(0));
-                tx.AddToIndex<Account>("all", id, score);
+                tx.Set(id, new Account(score));
             }
         });
         await Store.WriteAsync(tx => tx.Delete<Account>("deleted"));
-        await Store.WriteAsync(tx => tx.RemoveFromIndex<Account>("all", "removed"));
+        await Store.WriteAsync(tx => tx.Set("removed", new Account(-1)));
 
         var first = await Store.ListAsync<Account>("all", count: 2, descending: descending);
-        var second = await Store.ListAsync<Account>("all", first.Next, 2, descending);
+        var second = await Store.ListAsync<Account>("all", null, first.Next, 2, descending);
 
         Assert.Equal((expected, null), (string.Join(' ', first.Items.Concat(second.Items).Select(item => item.Key)), second.Next));
     }
@@ -75,7 +79,7 @@ public abstract class ConformanceCases : TestHosts
     {
         await StartAsync();
         await CreditAsync();
-        var other = await StartAsync(redis => redis.ConfigureRecord<Account>(record => record.Partitions = new("accounts", 4)));
+        var other = await StartAsync(redis => redis.Record<Account>(record => record.Options.Partitions = new("accounts", 4)));
 
         await Assert.ThrowsAsync<PartitionException>(() => CreditAsync(other.Services.GetRequiredService<IRedisStore>()));
     }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Coordination.Diagnostics;
 using StackExchange.Redis;
 
@@ -10,6 +11,7 @@ internal sealed class RedisConsumerGroups(
     private static readonly RedisScript s_change = RedisScript.Load<RedisConsumerGroups>("change-group", repeatable: true);
     private static readonly RedisScript s_restart = RedisScript.Load<RedisConsumerGroups>("restart-group", repeatable: true);
     private static readonly RedisScript s_changeTimer = RedisScript.Load<RedisConsumerGroups>("change-timer");
+    private static readonly RedisScript s_erase = RedisScript.Load<RedisConsumerGroups>("erase", repeatable: true);
     private static readonly RedisScript s_describe
         = RedisScript.Load<RedisConsumerGroups>("describe-group", repeatable: true).ForAnyRegion();
 
@@ -99,6 +101,36 @@ internal sealed class RedisConsumerGroups(
         return results.Contains(1);
     }
 
+    public async Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+        where TEvent : class
+    {
+        ArgumentNullException.ThrowIfNull(predicate);
+        var type = events.Of(typeof(TEvent));
+        var search = new ErasureSearch<TEvent>(type, predicate);
+        var browser = new EventBrowser(deployment, events);
+        long erased = 0;
+        // Events move in this order, so the search cannot miss one that moves meanwhile. Without a group, all entries count as waiting.
+        foreach (var state in new[] { EventState.Scheduled, EventState.Waiting, EventState.Dead })
+        {
+            var chunks = browser.ReadAsync(type.Stream.Name, null, state, null, cancellationToken)
+                .Where(row => row.Event is not null && search.Matches(row.Event.Fields))
+                .Select(row => row.Cursor.Split('/'))
+                .Chunk(100);
+            await foreach (var chunk in chunks.ConfigureAwait(false))
+            {
+                foreach (var ids in chunk.Where(_ => state == EventState.Waiting).GroupBy(cursor => cursor[0], cursor => cursor[1]))
+                {
+                    var part = type.Stream.Parts[int.Parse(ids.Key, CultureInfo.InvariantCulture)];
+                    var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
+                    erased += (long)await writer.EvaluateAsync(
+                        s_erase.EvenIfFull, [part.Key, StreamKeys.ErasedOf(part.Key)], [.. ids], durability, cancellationToken)
+                        .ConfigureAwait(false);
+                }
+            }
+        }
+        return new ErasedEvents(erased, search.Found - erased);
+    }
+
     /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
     public static async Task<ConsumerGroupStatus?> DescribeAsync(
         RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
@@ -180,7 +212,10 @@ internal sealed class RedisConsumerGroups(
     private Task<long[]> RunDurablyAsync(
         RedisScript script, string stream, string group, RedisValue[] arguments, CancellationToken cancellationToken)
         => InEachPartAsync(
-            stream, group, part => RunDurablyAsync(script, part, KeysOf(part, group), [group, .. arguments], cancellationToken),
+            stream,
+            group,
+            part => RunDurablyAsync(
+                script, part, [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key)], [group, .. arguments], cancellationToken),
             cancellationToken);
 
     /// <summary>Runs a script whose last argument is the channel that wakes the consumers of a partition.</summary>

@@ -10,17 +10,12 @@ namespace AspireRedis.Coordination;
 /// <param name="store">The store.</param>
 /// <param name="commit">The object that collects the reads and changes.</param>
 /// <param name="cache">The source of the values.</param>
-internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
+internal sealed partial class Transaction(RedisStore store, Commit commit, ReadCache cache) : IRawTransaction
 {
-    private static readonly AsyncLocal<Transaction?> s_running = new();
-
     private readonly Lock _lock = new();
+    private readonly FunctionScope _scope = new();
     private List<Activity>? _spans;
     private string? _firstKey;
-    private volatile bool _isClosed;
-
-    /// <summary>Gets a value indicating whether the calling code is inside a transaction's function.</summary>
-    public static bool IsInsideFunction => s_running.Value is { _isClosed: false };
 
     public Commit Commit => commit;
 
@@ -31,10 +26,13 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     /// <summary>Gets the partitions of the types that the changes concern.</summary>
     public List<PartitionLayout> Layouts { get; } = [];
 
+    /// <summary>Gets the last <c>Set</c> or <c>Delete</c> of each record, by key.</summary>
+    public Dictionary<string, RecordWrite> RecordWrites { get; } = new(StringComparer.Ordinal);
+
     public bool HasChanges => commit.HasChanges;
 
     /// <summary>Makes this the transaction of the calling method and of everything that it calls.</summary>
-    public void Begin() => s_running.Value = this;
+    public void Begin() => _scope.Enter();
 
     public async Task<T?> GetAsync<T>(string id)
         where T : class
@@ -55,19 +53,23 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         where T : class
     {
         ArgumentNullException.ThrowIfNull(value);
-        if (timeToLive is { } time)
+        if (timeToLive is { } time && time != Timeout.InfiniteTimeSpan)
         {
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
         }
         var type = store.Records.Of<T>();
-        WriteRecord(type, type.KeyOf(id), type.Serialize(value), timeToLive);
+        if (type.Options.Fold is not null)
+        {
+            throw new InvalidOperationException($"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
+        }
+        WriteRecord(new RecordWrite(type, id, type.Serialize(value), timeToLive));
     }
 
     public void Delete<T>(string id)
         where T : class
     {
         var type = store.Records.Of<T>();
-        WriteRecord(type, type.KeyOf(id), null, null);
+        WriteRecord(new RecordWrite(type, id, Json: null, Timeout.InfiniteTimeSpan));
     }
 
     public void Publish<T>(T message, IReadOnlyDictionary<string, string>? headers = null, string? eventId = null)
@@ -78,10 +80,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
-        var type = store.Events.Of(message.GetType());
-        var part = type.PartOf(type.PartitionKeyOf(message));
-        var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
+        PublishEntry(message, headers, eventId);
     }
 
     public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
@@ -121,15 +120,6 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
-    public void AddToIndex<T>(string index, string id, double score = 0)
-        where T : class
-        => ChangeIndex<T>(index, id, double.IsFinite(score) ? score
-            : throw new ArgumentOutOfRangeException(nameof(score), score, "The score must be a finite number."));
-
-    public void RemoveFromIndex<T>(string index, string id)
-        where T : class
-        => ChangeIndex<T>(index, id, null);
-
     public void Use(string key)
     {
         lock (_lock)
@@ -153,6 +143,12 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
                 return own.Stored.Value;
             }
         }
+        return await ReadStoredAsync(key).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the value that a key had before this transaction.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadStoredAsync(string key)
+    {
         var stored = await cache.GetAsync(key).ConfigureAwait(false);
         lock (_lock)
         {
@@ -190,10 +186,47 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
+    /// <summary>Combines each written record with the stored one. Call this after the function has returned.</summary>
+    /// <exception cref="InvalidDataException">A write would lose a part of the stored record.</exception>
+    public async ValueTask CompleteRecordsAsync()
+    {
+        KeyValuePair<string, RecordWrite>[] writes;
+        lock (_lock)
+        {
+            writes = [.. RecordWrites];
+        }
+        foreach (var (key, write) in writes)
+        {
+            if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && cache.Find(key) is null)
+            {
+                // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
+                commit.Shapes[key] = write.Type.Shape;
+                continue;
+            }
+            Prefetch(key);
+        }
+        foreach (var (key, write) in writes)
+        {
+            if (commit.Shapes.ContainsKey(key))
+            {
+                await CheckCatalogAsync(write).ConfigureAwait(false);
+                continue;
+            }
+            var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
+            var memberships = await UpdateMembershipsAsync(key, write, earlier).ConfigureAwait(false);
+            Store(key, write, earlier, memberships);
+        }
+        await ClaimUniqueValuesAsync().ConfigureAwait(false);
+    }
+
     public void DiscardChanges()
     {
         lock (_lock)
         {
+            RecordWrites.Clear();
+            _claims = null;
+            commit.Shapes.Clear();
+            commit.AbsentWithLock.Clear();
             commit.Writes.Clear();
             commit.Changes.Clear();
             Layouts.Clear();
@@ -206,7 +239,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     {
         lock (_lock)
         {
-            _isClosed = true;
+            _scope.Close();
         }
     }
 
@@ -228,6 +261,16 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
     }
 
     private static string NewId() => Guid.CreateVersion7().ToString();
+
+    /// <summary>Publishes an event, and returns the fields of its entry.</summary>
+    private RedisValue[] PublishEntry(object message, IReadOnlyDictionary<string, string>? headers, string? eventId)
+    {
+        var type = store.Events.Of(message.GetType());
+        var part = type.PartOf(type.PartitionKeyOf(message));
+        var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
+        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
+        return fields;
+    }
 
     private void Schedule(object message, DateTimeOffset dueAt, TimeSpan? delay, string? key, IReadOnlyDictionary<string, string>? headers)
     {
@@ -266,19 +309,34 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
     }
 
-    private void ChangeIndex<T>(string index, string id, double? score)
+    private void WriteRecord(RecordWrite write)
     {
-        var type = store.Records.Of<T>();
-        Add(new Change.Index(type.IndexKeyOf(index, type.TagOf(id)), id, score), type.Layout);
-    }
-
-    private void WriteRecord(RecordType type, string key, byte[]? value, TimeSpan? timeToLive)
-    {
+        var key = write.Type.KeyOf(write.Id);
         lock (_lock)
         {
-            Write(key, value, timeToLive);
+            if (RecordWrites.TryGetValue(key, out var before))
+            {
+                var isReplacement = before.IsReplacement || before.Json is null;
+                write = write with { TimeToLive = write.TimeToLive ?? before.TimeToLive, IsReplacement = isReplacement };
+            }
+            Store(key, write, earlier: null, memberships: "");
+            RecordWrites[key] = write;
             commit.Records.Add(key);
-            Layouts.Add(type.Layout);
+            Layouts.Add(write.Type.Layout);
+        }
+    }
+
+    /// <summary>Returns the record that a key had before this transaction; null if there was none.</summary>
+    private async ValueTask<StoredRecord?> ReadEarlierAsync(string key)
+        => StoredRecord.Parse(key, await ReadStoredAsync(key).ConfigureAwait(false));
+
+    private void Store(string key, RecordWrite write, StoredRecord? earlier, string memberships)
+    {
+        var value = write.Type.Encode(write, earlier, memberships);
+        lock (_lock)
+        {
+            Write(key, value, write.TimeToLive == Timeout.InfiniteTimeSpan ? null : write.TimeToLive);
+            commit.Writes[key] = commit.Writes[key] with { KeepsTimeToLive = write.TimeToLive is null };
         }
     }
 
@@ -311,8 +369,8 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
         }
         else if (HashTag.Of(key) != Partition)
         {
-            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Give their "
-                + "types the same Partitions and partition key, or use two transactions.");
+            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Add their "
+                + "types to one Partition(...) and use the same partition key, or use two transactions.");
         }
         if (AllowedPartition is not null && Partition != AllowedPartition)
         {
@@ -322,7 +380,7 @@ internal sealed class Transaction(RedisStore store, Commit commit, ReadCache cac
 
     private void ThrowIfClosed()
     {
-        if (_isClosed)
+        if (_scope.IsClosed)
         {
             throw new InvalidOperationException("The transaction has ended. Use it only inside its function, and await every read there.");
         }
