@@ -357,6 +357,9 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
+    public Task Histories_rewrites_and_erasure_reach_all_partitions() => RecordTour.RunAsync(_name, StartWithAsync);
+
+    [Fact]
     public async Task Index_forgets_an_expired_record()
     {
         await using var host = await StartIndexedAsync(account => account.Balance);

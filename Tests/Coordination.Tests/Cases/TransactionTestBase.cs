@@ -18,6 +18,8 @@ public abstract class TransactionTestBase(IRedisFixture redis)
 
     /// <summary>Starts a host whose accounts have the index <c>all</c>.</summary>
     private protected Task<TestHost> StartIndexedAsync(Func<Account, object?> orderBy, Partitions? partitions = null)
-        => TestHost.StartAsync(
-            redis.ConnectionString, app => app.Named(_name, partitions).Record<Account>(record => record.OrderedIndex("all", orderBy)));
+        => StartWithAsync(app => app.Named(_name, partitions).Record<Account>(record => record.OrderedIndex("all", orderBy)));
+
+    private protected Task<TestHost> StartWithAsync(Action<RedisCoordinationBuilder> configure)
+        => TestHost.StartAsync(redis.ConnectionString, configure);
 }

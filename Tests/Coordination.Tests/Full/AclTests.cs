@@ -25,6 +25,7 @@ public sealed class AclTests
         ["limits"] = new RedisAccessRules().RateLimits(),
         ["redlock"] = new RedisAccessRules().Redlocks("job:"),
         ["records"] = new RedisAccessRules().Records("account"),
+        ["histories"] = new RedisAccessRules().Histories("wallet").Publishes("events:wallet").ListsKeys(),
         ["publisher"] = new RedisAccessRules().Publishes("events:numbered", "{own}:numbers"),
         ["consumer"] = new RedisAccessRules().Records("account").Handles("g", "events:numbered", "{own}:numbers"),
         ["channels"] = new RedisAccessRules().Channels("said"),
@@ -152,6 +153,16 @@ public sealed class AclTests
         {
             await NothingWasRefusedAsync(node);
         }
+    }
+
+    [Fact]
+    public async Task Histories_rewrites_and_erasure()
+    {
+        await using var own = await StartAsync(s_replicated, "histories");
+
+        await RecordTour.RunAsync("wallet", configure => HostAsync(own, "histories", configure));
+
+        await NothingWasRefusedAsync(own);
     }
 
     [Fact]

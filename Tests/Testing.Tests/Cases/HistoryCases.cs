@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
@@ -43,11 +42,12 @@ public abstract class HistoryCases : TestHosts
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));
         await AppendAsync(1);
-        var old = (await StartAsync()).Services.GetRequiredService<IRedisStore>();
+        var old = await StoreAsync();
 
         await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("bob", new Account(5))));
         await Assert.ThrowsAsync<InvalidOperationException>(() => old.WriteAsync(tx => tx.Set("ann", new Account(5))));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Audited(""))));
+        await Assert.ThrowsAsync<InvalidOperationException>(
+            () => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Audited(""))));
         await old.WriteAsync(tx => tx.Set("plain", new Account(5)));
         await Assert.ThrowsAsync<InvalidDataException>(() => Store.TransactAsync(tx => tx.AppendAsync<Account>("plain", new Credited(""))));
         Assert.Equal(1, await BalanceAsync());
@@ -59,9 +59,9 @@ public abstract class HistoryCases : TestHosts
         await StartAsync(redis => Declare(redis, sign: -1));
         await AppendAsync(10);
         await AppendAsync(3);
-        var repaired = (await StartAsync(redis => Declare(redis))).Services.GetRequiredService<IRedisStore>();
+        var repaired = await StoreAsync(redis => Declare(redis));
 
-        await repaired.RewriteAsync<Account>();
+        Assert.Equal(1, (await repaired.RewriteAsync<Account>()).Rewritten);
 
         Assert.Equal(13, await BalanceAsync());
         Assert.Equal(3, await AppendAsync(1));

@@ -108,9 +108,9 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Later_index_refuses_queries_until_it_is_built_and_then_refuses_old_writers()
+    public async Task Later_index_refuses_queries_until_built_and_then_refuses_old_writers()
     {
-        var old = await StoreAsync(_ => { });
+        var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
         await current.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 2)));
@@ -135,7 +135,7 @@ public abstract class IndexCases : TestHosts
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
-        var plain = await StoreAsync(_ => { });
+        var plain = await StoreAsync();
         await Assert.ThrowsAsync<InvalidOperationException>(() => plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
 
         await plain.RewriteAsync<Hold>();
@@ -148,7 +148,7 @@ public abstract class IndexCases : TestHosts
     [Fact]
     public async Task Unique_index_is_not_built_while_existing_records_share_a_value()
     {
-        var old = await StoreAsync(_ => { });
+        var old = await StoreAsync();
         await old.WriteAsync(tx => Array.ForEach(["a", "b"], id => tx.Set(id, new Hold("ann", "x", 1))));
         var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
 
@@ -303,9 +303,6 @@ public abstract class IndexCases : TestHosts
         ];
         return [.. (await Task.WhenAll(lists.Select(EntriesAsync))).SelectMany(entries => entries)];
     }
-
-    private async Task<IRedisStore> StoreAsync(Action<RedisCoordinationBuilder> configure)
-        => (await StartAsync(configure)).Services.GetRequiredService<IRedisStore>();
 
     public sealed record Hold(string? Owner, string? Code, int? Rank, Phase Phase = Phase.Open);
 

@@ -74,6 +74,10 @@ public abstract class TestHosts : IAsyncLifetime
         return host;
     }
 
+    /// <summary>Starts a host, and returns its store.</summary>
+    protected async Task<IRedisStore> StoreAsync(Action<RedisCoordinationBuilder>? configure = null)
+        => (await StartAsync(configure)).Services.GetRequiredService<IRedisStore>();
+
     protected Task<IHost> StartHandlerAsync(Action<ConsumerGroupOptions>? configure = null)
         => StartAsync(redis => redis.AddHandler<Credited, Handler>("bank", configure));
 

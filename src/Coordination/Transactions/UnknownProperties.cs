@@ -11,13 +11,20 @@ internal static class UnknownProperties
     /// <param name="known">The same JSON after this process has read it and written it again.</param>
     /// <param name="target">The JSON that replaces it; null if nothing does.</param>
     /// <returns>true if there are unknown properties.</returns>
-    /// <exception cref="JsonException">A property seems to be renamed, or has no place in the target.</exception>
+    /// <exception cref="JsonException">A property seems to be renamed or has no place in the target, or a number was rounded.</exception>
     public static bool Copy(JsonNode? stored, JsonNode? known, JsonNode? target) => stored switch
     {
         JsonObject properties when known is JsonObject knownProperties => CopyProperties(properties, knownProperties, target as JsonObject),
         JsonArray items when known is JsonArray knownItems => CopyItems(items, knownItems, target as JsonArray),
+        JsonValue when IsRounded(stored, known) => throw Lost($"all digits of {stored.GetPath()}"),
         _ => false,
     };
+
+    // A float or a double accepts a number of any other type, even if it cannot represent it.
+    private static bool IsRounded(JsonNode stored, JsonNode? known)
+        => stored.GetValueKind() == JsonValueKind.Number
+            && known?.GetValueKind() == JsonValueKind.Number
+            && !JsonNode.DeepEquals(stored, known);
 
     private static bool CopyProperties(JsonObject stored, JsonObject known, JsonObject? target)
     {
@@ -49,18 +56,27 @@ internal static class UnknownProperties
     {
         var hasUnknown = false;
         var unmatched = new LinkedList<JsonNode?>(target ?? []);
-        foreach (var (item, knownItem) in stored.Zip(known).Where(pair => pair.First is JsonObject or JsonArray))
+        foreach (var (item, knownItem) in stored.Zip(known))
         {
+            // A set can return its items in another order than it has read them.
+            if (!JsonNode.DeepEquals(item, knownItem) && known.Any(other => JsonNode.DeepEquals(item, other)))
+            {
+                continue;
+            }
+            if (item is JsonValue or null)
+            {
+                Copy(item, knownItem, target: null);
+                continue;
+            }
             var match = unmatched.FirstOrDefault(candidate => JsonNode.DeepEquals(candidate, knownItem));
             unmatched.Remove(match);
             if (!Copy(item, knownItem, match))
             {
                 continue;
             }
-            // A set can return its items in another order than it has read them.
             if (!JsonNode.DeepEquals(item, match))
             {
-                throw Lost($"a part of {item!.GetPath()}");
+                throw Lost($"a part of {item.GetPath()}");
             }
             hasUnknown = true;
         }

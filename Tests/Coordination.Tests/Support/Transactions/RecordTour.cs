@@ -1,0 +1,35 @@
+namespace AspireRedis.Coordination.Tests.Support;
+
+/// <summary>Uses histories, a rewrite, indexes and erasure in several partitions, to test them on a topology or as a Redis user.</summary>
+internal static class RecordTour
+{
+    public static async Task RunAsync(string name, Func<Action<RedisCoordinationBuilder>, Task<TestHost>> startAsync)
+    {
+        var tenants = Enumerable.Range(0, 24).Select(i => $"tenant{i}").ToList();
+        await using var old = await startAsync(app => Declare(app, name, factor: 1));
+        foreach (var version in new[] { 0, 1 })
+        {
+            await Task.WhenAll(tenants.Select((tenant, i) => old.Store.TransactAsync(
+                tx => tx.AppendAsync<Account>($"{tenant}/a", new Credited(tenant, i), version))));
+        }
+        await using var current = await startAsync(app => Declare(app, name, factor: 2).Record<Account>(record => record
+            .OrderedIndex("all", account => account.Balance)
+            .UniquePerPartitionKey("balance", account => account.Balance)));
+        var store = current.Store;
+
+        Assert.Equal(tenants.Count, (await store.RewriteAsync<Account>()).Rewritten);
+
+        Assert.Equal(tenants.Select(tenant => $"{tenant}/a"), (await store.ListAsync<Account>("all")).Items.Select(item => item.Key));
+        Assert.Equal("tenant5/a", (await store.FindAsync<Account>("balance", 15L, "tenant5"))?.Key);
+        Assert.Equal(new Account(5), await store.GetAtVersionAsync<Account>("tenant5/a", 1));
+        await store.WriteAsync(tx => tx.Delete<Account>("tenant5/a"));
+        Assert.Empty(await store.ReadHistoryAsync<Account>("tenant5/a").ToListAsync());
+        Assert.Equal(new ErasedEvents(24, 0), await current.Get<IConsumerGroups>().EraseAsync<Credited>(credited => credited.Amount < 12));
+    }
+
+    private static RedisCoordinationBuilder Declare(RedisCoordinationBuilder app, string name, int factor) => app
+        .Named(name, new Partitions("tenants", 8))
+        .Record<Account>(record => record
+            .StartsWith<Credited>(credited => new Account(credited.Amount))
+            .Fold<Credited>((account, credited) => new Account(account.Balance + (factor * credited.Amount))));
+}

@@ -1,0 +1,252 @@
+using System.Collections.Concurrent;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace AspireRedis.Testing.Tests.Cases;
+
+/// <summary>Tests the checks of record and event types, and changes to them.</summary>
+public abstract class RecordCases : TestHosts
+{
+    [Fact]
+    public async Task Old_instance_keeps_a_property_that_it_does_not_know()
+    {
+        var old = await StoreAsync();
+        var current = await StoreAsync<Freezable>();
+        await old.WriteAsync(tx => tx.Set("bob", new Account(1)));
+        await current.WriteAsync(tx => tx.Set("ann", new Freezable(100, IsFrozen: true)));
+
+        await CreditAsync(old);
+        Assert.Equal(new Freezable(101, IsFrozen: true), await current.GetAsync<Freezable>("ann"));
+        await old.WriteAsync(tx => tx.Set("ann", new Account(long.MaxValue)));
+
+        Assert.Equal(new Freezable(long.MaxValue, IsFrozen: true), await current.GetAsync<Freezable>("ann"));
+        Assert.Equal(new Freezable(1), await current.GetAsync<Freezable>("bob"));
+    }
+
+    [Fact]
+    public async Task Old_instance_keeps_new_properties_of_list_items_or_writes_nothing()
+    {
+        var old = await StoreAsync<Basket<Account>>();
+        var current = await StoreAsync<Basket<Freezable>>();
+        await current.WriteAsync(tx => tx.Set("a", new Basket<Freezable>([new(1, IsFrozen: true)])));
+
+        await old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(2), new(1)])));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(3)]))));
+
+        Assert.Equal([new(2), new(1, IsFrozen: true)], (await current.GetAsync<Basket<Freezable>>("a"))!.Items);
+    }
+
+    [Fact]
+    public async Task Set_whose_order_differs_from_the_stored_one_is_readable()
+    {
+        var old = await StoreAsync<Basket<int>>();
+        await old.WriteAsync(tx => tx.Set("a", new Basket<int>([3, 1, 2])));
+        var current = await StoreAsync<Sorted>();
+
+        Assert.Equal([1, 2, 3], (await current.GetAsync<Sorted>("a"))!.Items);
+    }
+
+    [Fact]
+    public async Task Renamed_property_is_refused_without_an_upcast_even_if_it_has_a_default()
+    {
+        var old = await StoreAsync();
+        await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
+        var renamed = await StoreAsync<Renamed>();
+
+        var refusal = await Assert.ThrowsAsync<InvalidDataException>(() => renamed.GetAsync<Renamed>("ann"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => renamed.WriteAsync(tx => tx.Set("ann", new Renamed(1))));
+
+        Assert.Contains("'balance'", refusal.Message, StringComparison.Ordinal);
+        Assert.Equal(100, await BalanceAsync());
+    }
+
+    [Fact]
+    public async Task Upcast_reads_an_old_record_and_old_code_never_overwrites_the_new_one()
+    {
+        var old = await StoreAsync();
+        await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
+        var current = await StoreAsync<Renamed>(DeclareUpcast);
+
+        await current.TransactAsync(async tx => tx.Set("ann", new Renamed((await tx.GetAsync<Renamed>("ann"))!.Amount + 1)));
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.GetAsync<Account>("ann"));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("ann", new Account(5))));
+        Assert.Equal(new Renamed(101), await current.GetAsync<Renamed>("ann"));
+    }
+
+    [Fact]
+    public async Task Rewrite_in_the_background_makes_the_upcast_needless_and_keeps_the_expiry()
+    {
+        var old = await StoreAsync();
+        var ids = Enumerable.Range(0, 250).Select(i => $"{i}").ToList();
+        await old.WriteAsync(tx => ids.ForEach(id => tx.Set(id, new Account(7), TimeSpan.FromDays(1))));
+        var withoutUpcast = await StoreAsync<Renamed>(record => record.Version(2));
+
+        await StartAsync(redis => redis.Record<Renamed>(record => DeclareUpcast(record.Name("account"))).AddRewrite<Renamed>("rewrite"));
+
+        await Harness.Eventually.TrueAsync(
+            async () => await Record.ExceptionAsync(() => Task.WhenAll(ids.Select(id => withoutUpcast.GetAsync<Renamed>(id)))) is null,
+            "all records are rewritten");
+        Assert.Equal(new Renamed(7), await withoutUpcast.GetAsync<Renamed>("0"));
+        Assert.NotNull(await Get<IStorage>().TimeToLiveAsync("account:{default}:0"));
+        Assert.Equal(0, (await withoutUpcast.RewriteAsync<Renamed>()).Rewritten);
+    }
+
+    [Fact]
+    public async Task Unreadable_record_does_not_fail_a_page_and_can_be_replaced()
+    {
+        var old = await StoreAsync<Account>(record => record.OrderedIndex("all"));
+        var current = await StoreAsync<Renamed>(record => DeclareUpcast(record.OrderedIndex("all")));
+        await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
+        await current.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
+
+        var page = await old.ListAsync<Account>("all");
+
+        Assert.Equal([new("ann", new Account(1))], page.Items);
+        Assert.Equal(["bob"], page.UnreadableIds);
+        await old.WriteAsync(tx =>
+        {
+            tx.Delete<Account>("bob");
+            tx.Set("bob", new Account(3));
+        });
+        Assert.Equal(2, (await old.ListAsync<Account>("all")).Items.Count);
+    }
+
+    [Fact]
+    public async Task Index_is_not_built_while_a_record_is_unreadable()
+    {
+        var other = await StoreAsync<Renamed>();
+        await other.WriteAsync(tx => tx.Set("bob", new Renamed(2)));
+        var indexed = await StoreAsync<Account>(record => record.OrderedIndex("all"));
+
+        Assert.Equal(["bob"], (await indexed.RewriteAsync<Account>()).UnreadableIds);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => indexed.ListAsync<Account>("all"));
+
+        await indexed.WriteAsync(tx => tx.Delete<Account>("bob"));
+        await indexed.RewriteAsync<Account>();
+        Assert.Empty((await indexed.ListAsync<Account>("all")).Items);
+    }
+
+    [Fact]
+    public async Task Type_that_would_lose_data_is_refused_with_the_name_of_the_property()
+    {
+        await StartAsync();
+
+        await AssertRefusedAsync(new GetOnlyList(), "Items");
+        await AssertRefusedAsync(new PrivateSetter(), "Total");
+        await AssertRefusedAsync(new Untyped(1), "Value");
+        await AssertRefusedAsync(new Nested([]), "Items");
+
+        async Task AssertRefusedAsync<T>(T value, string property)
+            where T : class
+        {
+            var asRecord = await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("a", value)));
+            var asEvent = await Assert.ThrowsAsync<InvalidOperationException>(() => Events.PublishAsync(value));
+            Assert.Contains($".{property}.", asRecord.Message, StringComparison.Ordinal);
+            Assert.Contains($".{property}.", asEvent.Message, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task Derived_record_and_event_use_the_key_and_stream_of_their_base()
+    {
+        var handled = new ConcurrentQueue<Payment>();
+        await StartAsync(redis => redis.AddHandler<Payment, Collector<Payment>>("books").Services.AddSingleton(handled));
+        await Store.WriteAsync(tx => tx.Set<Payment>("7", new CardPayment(10, IsCaptured: false)));
+
+        await Store.TransactAsync(async tx =>
+        {
+            if (await tx.GetAsync<Payment>("7") is CardPayment card)
+            {
+                tx.Set("7", card with { IsCaptured = true });
+                tx.Publish(card);
+            }
+        });
+
+        Assert.Equal(new CardPayment(10, IsCaptured: true), await Store.GetAsync<Payment>("7"));
+        await SoonAsync(async () => Assert.Equal([new CardPayment(10, IsCaptured: false)], handled));
+    }
+
+    [Fact]
+    public async Task Base_class_that_does_not_list_its_derived_types_is_refused()
+    {
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis.AddHandler<Shape, Collector<Shape>>("g")));
+        await StartAsync();
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set<Note>("a", new SignedNote("text", "ann"))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Events.PublishAsync(new SignedNote("text", "ann")));
+    }
+
+    [Fact]
+    public async Task Two_classes_share_a_name_only_if_it_is_declared()
+    {
+        var billing = await StoreAsync();
+        var shipping = await StoreAsync();
+        await billing.WriteAsync(tx => tx.Set("42", new Account(500)));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => shipping.WriteAsync(tx => tx.Set("42", new Shipping.Account("Main St"))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => shipping.GetAsync<Shipping.Account>("42"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => billing.GetAsync<Shipping.Account>("42"));
+
+        var sharing = await StoreAsync<Freezable>();
+        Assert.Equal(new Freezable(500), await sharing.GetAsync<Freezable>("42"));
+    }
+
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    private static void DeclareUpcast(RecordBuilder<Renamed> record) => record.Version(2).Upcast<Account>(1, old => new(old.Balance));
+
+    /// <summary>Starts an instance in which a class takes the place of <see cref="Account"/>.</summary>
+    private Task<IRedisStore> StoreAsync<T>(Action<RecordBuilder<T>>? configure = null)
+        where T : class
+        => StoreAsync(redis => redis.Record<T>(record => record.Name("account")).Record<T>(configure ?? (_ => { })));
+
+    public sealed record Freezable(long Balance, bool IsFrozen = false);
+
+    public sealed record Renamed(long Amount = 0);
+
+    public sealed record Basket<T>(List<T> Items);
+
+    public sealed record Sorted(SortedSet<int> Items);
+
+    public sealed record Untyped(object Value);
+
+    public sealed record Nested(Dictionary<string, GetOnlyList> Lists);
+
+    public sealed class GetOnlyList
+    {
+        public List<string> Items { get; } = [];
+    }
+
+    public sealed class PrivateSetter
+    {
+        public decimal Total { get; private set; } = 1;
+    }
+
+    [JsonDerivedType(typeof(CardPayment), "card")]
+    public abstract record Payment(decimal Amount);
+
+    public sealed record CardPayment(decimal Amount, bool IsCaptured) : Payment(Amount);
+
+    public abstract record Shape;
+
+    public record Note(string Text);
+
+    public sealed record SignedNote(string Text, string Author) : Note(Text);
+
+    public sealed class Collector<T>(ConcurrentQueue<T> handled) : IEventHandler<T>
+        where T : class
+    {
+        public Task HandleAsync(T message, EventContext context, CancellationToken cancellationToken)
+        {
+            handled.Enqueue(message);
+            return Task.CompletedTask;
+        }
+    }
+
+    public static class Shipping
+    {
+        public sealed record Account(string Address);
+    }
+}

@@ -1,0 +1,11 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Time.Testing;
+
+namespace AspireRedis.Testing.Tests.Fast;
+
+public sealed class MemoryEvolutionTests : EvolutionCases
+{
+    private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
+
+    protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
+}
