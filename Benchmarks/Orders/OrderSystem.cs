@@ -137,16 +137,16 @@ internal sealed class OrderSystem : IAsyncDisposable
         await _shop.StartAsync();
     }
 
-    /// <summary>Stores products that never sell out. Writes them directly to Redis, which is faster than requests.</summary>
+    /// <summary>Stores products that never sell out. Copies one product directly in Redis, which is faster than requests.</summary>
     public async Task AddProductsAsync(int from, int count)
     {
-        const int Batch = 10_000;
-        const string Version = "0000000000000001";
-        for (var at = from; at < from + count; at += Batch)
+        const string Original = "original";
+        await _shop.Inventory[0].Http.PutProductAsync(Original, stock: 1_000_000, price: 9.90m, name: "Thing");
+        var stored = (string)(await Database.StringGetAsync(KeyOf(Original)))!;
+        foreach (var skus in Enumerable.Range(from, count).Select(Sku).Chunk(10_000))
         {
-            await Task.WhenAll(Enumerable.Range(at, Math.Min(Batch, from + count - at)).Select(Sku).Select(sku => Database.StringSetAsync(
-                $"product:{Partitions.Products.TagOf(sku)}:{sku}",
-                $$"""{{Version}} {"sku":"{{sku}}","name":"Thing","price":9.90,"onHand":1000000,"reserved":0}""")));
+            await Task.WhenAll(
+                skus.Select(sku => Database.StringSetAsync(KeyOf(sku), stored.Replace(Original, sku, StringComparison.Ordinal))));
         }
         if (from == 0 && _beside.Count > 0)
         {
@@ -155,15 +155,18 @@ internal sealed class OrderSystem : IAsyncDisposable
         }
     }
 
-    /// <summary>Places one order and checks that the response has status 201.</summary>
+    /// <summary>Places one order with an idempotency key, as a real client does. Checks that the response has status 201.</summary>
     public async Task OrderAsync(Uri url, params int[] products)
     {
-        using var answer = await Customers.PostAsJsonAsync(url, new
+        using var request = new HttpRequestMessage(HttpMethod.Post, url);
+        request.Headers.Add("Idempotency-Key", Guid.NewGuid().ToString());
+        request.Content = JsonContent.Create(new
         {
             userId = "alice",
             email = "alice@example.org",
             lines = products.Select(p => new { sku = Sku(p), quantity = 1 }),
         });
+        using var answer = await Customers.SendAsync(request);
         if (answer.StatusCode != HttpStatusCode.Created)
         {
             throw new InvalidOperationException(
@@ -202,6 +205,8 @@ internal sealed class OrderSystem : IAsyncDisposable
         await _redis.DisposeAsync();
         _mails.Dispose();
     }
+
+    private string KeyOf(string sku) => $"product:{Partitions.Products.TagOf(sku)}:{sku}";
 
     private static string Sku(int product) => string.Create(CultureInfo.InvariantCulture, $"P-{product}");
 }

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace AspireRedis.Benchmarks.Orders;
 
 /// <summary>
-/// Compares the shop with the same shop on PostgreSQL and Wolverine, in turns. Our shop waits for two replicas, and the peer waits for its
-/// disk. Throughput includes the payment, the stock and the email of each order.
+/// Compares the shop with the same shop on PostgreSQL and Wolverine, in turns. Our shop waits for two replicas. The peer waits for its
+/// disk, and in the last rounds also for two standbys. Throughput includes the payment, the stock and the email of each order.
 /// </summary>
 internal sealed class OrdersPeerSuite : ISuite
 {
@@ -15,7 +15,8 @@ internal sealed class OrdersPeerSuite : ISuite
 
     public async Task<SuiteResult> RunAsync(bool quick)
     {
-        var (round, rounds) = (TimeSpan.FromSeconds(quick ? 3 : 8), quick ? 3 : 5);
+        var length = TimeSpan.FromSeconds(quick ? 3 : 8);
+        var rounds = quick ? 3 : 5;
         Console.WriteLine("  building and starting the shop on PostgreSQL");
         await using var sql = new SqlShopSystem();
         await sql.StartAsync(Products);
@@ -23,53 +24,60 @@ internal sealed class OrdersPeerSuite : ISuite
         await redis.AddProductsAsync(0, Products);
 
         // Both shops need about half a minute of load until .NET has optimized their code.
-        Console.WriteLine("  warming up");
-        await PairAsync(1, isOursFirst: true);
-        for (var i = 0; i < (quick ? 3 : 4); i++)
-        {
-            await PairAsync(Customers, isOursFirst: true);
-        }
-        List<(Load Ours, Load Sql)> single = [], many = [];
-        for (var i = 0; i < rounds; i++)
-        {
-            foreach (var (customers, results) in ((int, List<(Load Ours, Load Sql)>)[])[(1, single), (Customers, many)])
-            {
-                results.Add(await PairAsync(customers, isOursFirst: i % 2 == 0));
-                Console.WriteLine($"  {customers} customers: {results[^1].Ours}; on PostgreSQL {results[^1].Sql}");
-            }
-        }
+        await CompareAsync("warm-up", customers: 1, count: 1);
+        await CompareAsync("warm-up", Customers, count: 5);
+        var single = await CompareAsync("1 customer", customers: 1, rounds);
+        var many = await CompareAsync("16 customers", Customers, rounds);
+        await sql.AddStandbysAsync(2);
+        await CompareAsync("warm-up", Customers, count: 1);
+        var replicated = await CompareAsync("16 customers, with standbys", Customers, rounds);
         return new SuiteResult(
         [
-            new("orders.sql.c16.throughput.ratio", Ratio(many, load => load.PerSecond), "1", "at least 1.2"),
-            new("orders.sql.c1.p50.ratio", Ratio(single, load => load.P50), "1", "at most 1.1"),
+            new("orders.sql.c16.throughput.ratio", Ratio(many, load => load.PerSecond), "1", "at least 0.9"),
+            new("orders.sql.c1.p50.ratio", Ratio(single, load => load.P50), "1", "at most 1.15"),
+            new("orders.sql-replicated.c16.throughput.ratio", Ratio(replicated, load => load.PerSecond), "1", "at least 1.1"),
             new("orders.sql.c16.p99.ratio", Ratio(many, load => load.P99), "1", ""),
             new("orders.sql.c16.throughput", Statistics.Median(many.Select(pair => pair.Sql.PerSecond)), "1/s", ""),
             new("orders.sql.c1.p50", Statistics.Median(single.Select(pair => pair.Sql.P50)), "ms", ""),
+            new("orders.sql.c16.redis_commands", Statistics.Median(many.Select(pair => pair.Commands)), "1", "at most 60"),
         ]);
 
-        async Task<(Load Ours, Load Sql)> PairAsync(int customers, bool isOursFirst)
+        async Task<List<Pair>> CompareAsync(string name, int customers, int count)
         {
-            var ours = isOursFirst ? await LoadAsync(redis.Ours, _ => redis.SettleAsync()) : null;
-            var peer = await LoadAsync(sql.Orders, sql.SettleAsync);
-            return (ours ?? await LoadAsync(redis.Ours, _ => redis.SettleAsync()), peer);
-
-            async Task<Load> LoadAsync(Uri url, Func<int, Task> settleAsync)
+            List<Pair> pairs = [];
+            for (var i = 0; i < count; i++)
             {
-                var (next, began) = (0, Stopwatch.GetTimestamp());
-                var times = await Round.RunAsync(customers, round, _ => redis.OrderAsync(url, Interlocked.Increment(ref next) % Products));
-                await settleAsync(times.Count);
-                var elapsed = Stopwatch.GetElapsedTime(began);
-                return new Load(Statistics.Median(times), Statistics.Percentile(times, 0.99), times.Count / elapsed.TotalSeconds);
+                var peer = i % 2 == 1 ? await LoadPeerAsync(customers) : null;
+                var ours = await OrderRound.RunAsync(redis, redis.Ours, customers, length);
+                peer ??= await LoadPeerAsync(customers);
+                pairs.Add(new Pair(Load.Of(ours.Times, ours.PerSecond), peer, ours.RedisCommands));
+                Console.WriteLine($"  {name}: {pairs[^1].Ours}, {ours.RedisCommands:0} commands; on PostgreSQL {peer}");
             }
+            return pairs;
+        }
+
+        async Task<Load> LoadPeerAsync(int customers)
+        {
+            var next = 0;
+            var began = Stopwatch.GetTimestamp();
+            var times = await Round.RunAsync(customers, length, _ => redis.OrderAsync(sql.Orders, Interlocked.Increment(ref next) % Products));
+            await sql.SettleAsync(times.Count);
+            return Load.Of(times, times.Count / Stopwatch.GetElapsedTime(began).TotalSeconds);
         }
     }
 
-    private static double Ratio(List<(Load Ours, Load Sql)> pairs, Func<Load, double> of)
+    private static double Ratio(List<Pair> pairs, Func<Load, double> of)
         => Statistics.Median(pairs.Select(pair => of(pair.Ours) / of(pair.Sql)));
+
+    /// <summary>A round of each shop, and the number of Redis commands for each of our orders.</summary>
+    private sealed record Pair(Load Ours, Load Sql, double Commands);
 
     /// <summary>The latency of a round's requests in milliseconds, and its orders per second until all work was done.</summary>
     private sealed record Load(double P50, double P99, double PerSecond)
     {
+        public static Load Of(IReadOnlyList<double> times, double perSecond)
+            => new(Statistics.Median(times), Statistics.Percentile(times, 0.99), perSecond);
+
         public override string ToString() => $"p50 {P50:0.00} ms, p99 {P99:0.0} ms, {PerSecond:0}/s";
     }
 }

@@ -13,6 +13,7 @@ internal sealed class SqlShopSystem : IAsyncDisposable
 
     private readonly LocalPostgres _postgres = new(
         "shared_buffers=512MB", "max_wal_size=4GB", "max_connections=200", "jit=off", "random_page_cost=1.1", "autovacuum_naptime=10s");
+    private readonly List<LocalPostgres> _standbys = [];
     private readonly List<ServiceProcess> _services = [];
     private readonly MailFolder _mails = new();
     private readonly string _orders = ShopServices.NewUrl();
@@ -60,6 +61,20 @@ internal sealed class SqlShopSystem : IAsyncDisposable
         }
     }
 
+    /// <summary>Starts standbys, and makes each commit wait for all of them.</summary>
+    public async Task AddStandbysAsync(int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            _standbys.Add(_postgres.StartReplica());
+            await _standbys[^1].WaitUntilReadyAsync();
+        }
+        await QueryAsync($"alter system set synchronous_standby_names = '{count} (*)'");
+        await QueryAsync("select pg_reload_conf()");
+        var areSynchronous = $"select count(*) = {count} from pg_stat_replication where sync_state = 'sync'";
+        await Poll.UntilAsync(async _ => await QueryAsync(areSynchronous) is true ? null : "not yet", s_bound, "the standbys are synchronous");
+    }
+
     /// <summary>Waits until the new orders have their emails and count as sold, and all messages are handled.</summary>
     /// <param name="orders">The number of orders since the last call. Each has one item.</param>
     public async Task SettleAsync(int orders)
@@ -84,6 +99,10 @@ internal sealed class SqlShopSystem : IAsyncDisposable
         }
         await _database.DisposeAsync();
         await _postgres.DisposeAsync();
+        foreach (var standby in _standbys)
+        {
+            await standby.DisposeAsync();
+        }
         _mails.Dispose();
     }
 

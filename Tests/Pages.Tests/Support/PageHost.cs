@@ -22,6 +22,10 @@ internal sealed record Card(string Holder, string Number);
 
 internal sealed record Purchase(string Status, Card Card, string Password = "");
 
+internal sealed record Wallet(int Balance);
+
+internal sealed record CardCharged(int Amount, Card Card);
+
 internal sealed record OrderPlaced(string OrderId, decimal Total);
 
 /// <summary>A small service with the page. The token <c>ann</c> belongs to an operator, and <c>vic</c> to a viewer.</summary>
@@ -63,11 +67,14 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
         var coordination = builder.AddRedisCoordination();
-        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails);
+        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails)
+            .Record<Purchase>();
+        coordination.Record<Wallet>(record => record
+            .StartsWith<CardCharged>(charged => new Wallet(charged.Amount))
+            .Fold<CardCharged>((wallet, charged) => new Wallet(wallet.Balance + charged.Amount)));
         coordination
             .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
-            .ConfigureRecord<Purchase>(record => record.Partitions = new("orders", 4))
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
         configure?.Invoke(builder.Services);
         var host = new PageHost(builder.Build(), servers);
@@ -90,7 +97,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
         page.TraceUrl = new Uri("https://traces.example/detail/");
-        page.Records.Add("purchase");
+        page.Records.UnionWith(["purchase", "wallet"]);
         page.HiddenFields.UnionWith(["password", "number"]);
     }
 

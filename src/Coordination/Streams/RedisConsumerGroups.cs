@@ -112,7 +112,8 @@ internal sealed class RedisConsumerGroups(
         // Events move in this order, so the search cannot miss one that moves meanwhile. Without a group, all entries count as waiting.
         foreach (var state in new[] { EventState.Scheduled, EventState.Waiting, EventState.Dead })
         {
-            var chunks = browser.ReadAsync(type.Stream.Name, null, state, null, cancellationToken)
+            var query = new EventQuery(type.Stream.Name, Group: null, state, Cursor: null) { IsWhole = true };
+            var chunks = browser.ReadAsync(query, cancellationToken)
                 .Where(row => row.Event is not null && search.Matches(row.Event.Fields))
                 .Select(row => row.Cursor.Split('/'))
                 .Chunk(100);

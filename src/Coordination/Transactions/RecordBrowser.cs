@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using StackExchange.Redis;
 
@@ -9,6 +10,9 @@ internal sealed record FoundRecord(Partitions? Partitions, StoredEvent Record, I
 /// <summary>Reads records for operators. It needs only the name of a type, because the class may belong to another service.</summary>
 internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage)
 {
+    private const int MaxEvents = 100;
+    private const int MaxBytes = 1_000_000;
+
     /// <summary>Returns a record, or null if it does not exist.</summary>
     public async Task<FoundRecord?> FindAsync(string name, string id, CancellationToken cancellationToken)
     {
@@ -24,29 +28,41 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
         {
             return null;
         }
-        List<StoredEvent> history = [];
-        var bytes = 0;
-        // Reads the newest events first, because a history can be long or large.
-        for (var version = Memberships.Of(record).Version; version > 0 && history.Count < 100 && bytes < 1_000_000; version--)
-        {
-            var field = new HashField($"{name}:history:{tag}:{id}", $"{version}");
-            if ((await storage.ReadAsync(field.Address, cancellationToken).ConfigureAwait(false)).Value is not { } json)
-            {
-                break;
-            }
-            var fields = FieldsOf(json.Span);
-            var at = JsonElement.Parse(json.Span).GetProperty(StreamFields.OccurredAt).GetDateTimeOffset();
-            history.Insert(0, new StoredEvent(field.Name, at, fields));
-            bytes += json.Length;
-        }
+        var history = await ReadHistoryAsync($"{name}:history:{tag}:{id}", Memberships.Of(record).Version, cancellationToken)
+            .ConfigureAwait(false);
         return new FoundRecord(partitions, new StoredEvent(id, default, FieldsOf(record.Json.Span)), history);
     }
 
     private static Dictionary<string, string> FieldsOf(ReadOnlySpan<byte> json)
     {
         var value = JsonElement.Parse(json);
-        return value.ValueKind != JsonValueKind.Object ? new() { ["value"] = value.GetRawText() } : value.EnumerateObject().ToDictionary(
+        if (value.ValueKind != JsonValueKind.Object)
+        {
+            return new() { ["value"] = value.GetRawText() };
+        }
+        return value.EnumerateObject().ToDictionary(
             property => property.Name,
             property => property.Value.ValueKind == JsonValueKind.String ? property.Value.GetString()! : property.Value.GetRawText());
+    }
+
+    /// <summary>Returns the last events of a history, oldest first. A history can be long, and its events can be large.</summary>
+    private async Task<List<StoredEvent>> ReadHistoryAsync(string key, long lastVersion, CancellationToken cancellationToken)
+    {
+        List<StoredEvent> history = [];
+        var bytes = 0;
+        for (var version = lastVersion; version > 0 && history.Count < MaxEvents && bytes < MaxBytes; version--)
+        {
+            var field = new HashField(key, version.ToString(CultureInfo.InvariantCulture));
+            var stored = await storage.ReadAsync(field.Address, cancellationToken).ConfigureAwait(false);
+            if (stored.Value is not { } json)
+            {
+                break;
+            }
+            var fields = FieldsOf(json.Span);
+            var occurredAt = DateTimeOffset.Parse(fields[StreamFields.OccurredAt], CultureInfo.InvariantCulture);
+            history.Insert(0, new StoredEvent(field.Name, occurredAt, fields));
+            bytes += json.Length;
+        }
+        return history;
     }
 }

@@ -204,6 +204,28 @@ public sealed class OperatorPageTests
         Assert.Empty((await host.QueryAsync("records?id=order-2")).GetProperty("items").EnumerateArray());
     }
 
+    [Fact]
+    public async Task Record_is_shown_with_the_last_events_of_its_history_without_hidden_values()
+    {
+        await using var host = await StartAsync();
+        await host.Get<IRedisStore>().TransactAsync(async tx =>
+        {
+            for (var amount = 1; amount <= 102; amount++)
+            {
+                await tx.AppendAsync<Wallet>("ada", new CardCharged(amount, new("Ada", "4111-1111")));
+            }
+        });
+
+        var found = Assert.Single((await host.QueryAsync("records?id=ada")).GetProperty("items").EnumerateArray());
+
+        var history = found.GetProperty("history").EnumerateArray().ToList();
+        var expected = Enumerable.Range(3, 100).Select(version => $"{version}").ToList();
+        Assert.Equal(expected, history.Select(past => past.Text("id")));
+        Assert.Equal(expected, history.Select(past => past.Field("amount")));
+        Assert.Equal("5253", found.GetProperty("record").Field("balance"));
+        Assert.DoesNotContain("4111-1111", $"{found}", StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("dead")]
     [InlineData("done")]
