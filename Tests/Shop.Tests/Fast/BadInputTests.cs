@@ -342,7 +342,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
 
         var inventory = await PathsAsync(_shop.Inventory);
         Assert.Equal(["get"], Methods(inventory, "/products"));
-        Assert.Equal(["get", "put"], Methods(inventory, "/products/{sku}"));
+        Assert.Equal(["delete", "get", "put"], Methods(inventory, "/products/{sku}"));
         Assert.Equal(["get"], Methods(inventory, "/products/{sku}/sales"));
         Assert.Equal(["put"], Methods(inventory, "/reservations/{orderId}"));
 
