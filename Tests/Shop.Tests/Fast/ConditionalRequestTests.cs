@@ -67,7 +67,7 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Count_from_before_a_sale_is_refused_even_if_a_delivery_has_restored_the_stock()
+    public async Task Count_from_before_a_sale_is_refused_although_the_stock_is_restored()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         using var counted = await _shop.Inventory.GetAsync($"/products/{sku}");

@@ -2,8 +2,10 @@ using System.Globalization;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
+using System.Text;
 using System.Text.RegularExpressions;
 using AspireRedis.Coordination;
+using Microsoft.Extensions.Configuration;
 using Xunit.Abstractions;
 
 namespace AspireRedis.Shop.Tests.Full;
@@ -61,7 +63,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var each = after.ToDictionary(command => command.Key, command => (command.Value - before.GetValueOrDefault(command.Key)) / Count);
         output.WriteLine(string.Join(", ", each.Where(command => command.Value > 0.2).Select(c => $"{c.Key} {c.Value:0.0}")));
         output.WriteLine($"{each.Values.Sum():0} commands");
-        Assert.InRange(each.Values.Sum(), 1, 150);
+        // About 110 are usual. On a slow machine, the background work adds more.
+        Assert.InRange(each.Values.Sum(), 1, 140);
     }
 
     [Fact]
@@ -139,7 +142,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var primary = _shop.Redis.Topology.Primary;
         using var client = new TcpClient("127.0.0.1", primary.Port);
         using var reader = new StreamReader(client.GetStream());
-        await client.GetStream().WriteAsync("MONITOR\r\n"u8.ToArray());
+        await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes($"AUTH {_shop.Redis.Topology.Options.Password}\r\nMONITOR\r\n"));
+        Assert.Equal("+OK", await reader.ReadLineAsync());
         Assert.Equal("+OK", await reader.ReadLineAsync());
 
         var order = await _shop.PlaceOrderAsync(OrderRequest.For(sku), Guid.NewGuid().ToString());
@@ -189,7 +193,8 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var stream = ShopSystem.Streams.FirstOrDefault(name => _shop.StreamsOf(name).Contains(key));
         if (stream is not null)
         {
-            return stream is ShopSystem.Sales ? TimeSpan.MaxValue : TimeSpan.FromDays(1);
+            var period = _shop.OrdersInstance.Get<IConfiguration>().GetValue<TimeSpan>("Redis:StreamRetentionPeriod");
+            return stream is ShopSystem.Sales ? TimeSpan.MaxValue : period;
         }
         var timeToLive = await _shop.Database.KeyTimeToLiveAsync(key);
         return timeToLive is null ? TimeSpan.MaxValue : TimeSpan.FromHours(Math.Ceiling(timeToLive.Value.TotalHours));

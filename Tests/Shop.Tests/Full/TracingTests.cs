@@ -16,6 +16,7 @@ public sealed class TracedShop : IAsyncLifetime
 {
     private readonly RedisFixture _redis = new();
     private readonly ConcurrentDictionary<ActivityTraceId, ConcurrentDictionary<ActivitySpanId, Activity>> _traces = [];
+    private readonly ConcurrentQueue<Activity> _linking = [];
     private LocalShop _shop = null!;
 
     // This client does not add a trace context, because each test sends its own.
@@ -34,7 +35,7 @@ public sealed class TracedShop : IAsyncLifetime
         await _redis.InitializeAsync();
         // This processor runs last, so it receives the same spans as an exporter.
         _shop = new(_redis.ConnectionString, HostedService.Options(
-            services => services.AddOpenTelemetry().WithTracing(tracing => tracing.AddProcessor(new Collector(_traces)))));
+            services => services.AddOpenTelemetry().WithTracing(tracing => tracing.AddProcessor(new Collector(_traces, _linking)))));
         // Records every span, as Aspire does by default.
         _shop.Settings["OTEL_TRACES_SAMPLER"] = "always_on";
         await _shop.StartAsync();
@@ -54,12 +55,21 @@ public sealed class TracedShop : IAsyncLifetime
         return (id, _traces.GetOrAdd(id, _ => []));
     }
 
+    /// <summary>Returns the names of the spans that have a link to a trace.</summary>
+    internal IEnumerable<string> LinksTo(ActivityTraceId trace)
+        => _linking.Where(span => span.Links.Any(link => link.Context.TraceId == trace)).Select(span => span.DisplayName);
+
     /// <summary>Records each span only once, although every host in this process exports it.</summary>
-    private sealed class Collector(ConcurrentDictionary<ActivityTraceId, ConcurrentDictionary<ActivitySpanId, Activity>> traces)
+    private sealed class Collector(
+        ConcurrentDictionary<ActivityTraceId, ConcurrentDictionary<ActivitySpanId, Activity>> traces, ConcurrentQueue<Activity> linking)
         : BaseProcessor<Activity>
     {
         public override void OnEnd(Activity data)
         {
+            if (data.Recorded && data.Links.Any())
+            {
+                linking.Enqueue(data);
+            }
             if (data.Recorded && traces.TryGetValue(data.TraceId, out var spans))
             {
                 spans.TryAdd(data.SpanId, data);
@@ -98,8 +108,6 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
                     "send events:order-placed", "transaction order, recipient", "POST /orders");
                 AssertPathToCaller("lease acquire inventory_lock", ActivityKind.Client,
                     "transaction product, reserved-items, unpaid-items", "PUT /reservations/{orderId}", "PUT", "POST /orders");
-                Assert.Equal(["sales", "stock"], spans.Values.Where(span => span.DisplayName == "process events:order-paid")
-                    .Select(span => (string?)span.GetTagItem("messaging.consumer.group.name")).Order());
                 // All other spans must also have a parent in this trace. A span is recorded when it ends, so a parent may be recorded after
                 // its children.
                 Assert.All(spans.Values, span => Assert.True(span.ParentSpanId == caller || spans.ContainsKey(span.ParentSpanId),
@@ -108,6 +116,8 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
             },
             "the spans connect the email to the caller");
 
+        // A batch has a trace of its own, which links to the traces of its events.
+        await Eventually.TrueAsync(() => shop.LinksTo(trace).Contains("process events:order-paid"), "the stock's batch links to the order");
         Assert.All(spans.Values, span => Assert.NotEqual(ActivityStatusCode.Error, span.Status));
         // Personal data does not belong in telemetry.
         Assert.All(spans.Values, span => Assert.DoesNotContain(span.TagObjects,
