@@ -246,8 +246,9 @@ public sealed class ShopSystem : IAsyncDisposable
             return false;
         }
         await Database.PublishAsync(RedisChannel.Literal($"stream-wake:{stream}"), "schedule");
+        // A handler may set the timer again at once.
         await Eventually.TrueAsync(
-            async () => await Database.SortedSetScoreAsync($"{stream}:schedule", timer) is null, $"the timer {timer} fires", LongBound);
+            async () => await Database.SortedSetScoreAsync($"{stream}:schedule", timer) is not 1, $"the timer {timer} fires", LongBound);
         return true;
     }
 
