@@ -83,6 +83,7 @@ public sealed class RedisAccessRules
             $"~recurring-job-*:{{default}}:{name}*", $"~index:recurring-job-*:{{default}}:{name}:*",
             "~recurring-job-state:partitions", "~recurring-job-declaration:partitions"])
             .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })])
+            .Locks("lock:recurring-job-*:{default}:indexes")
             .WithMarks([.. names.Select(name => $"job:{name}")]);
 
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>

@@ -3,6 +3,8 @@ namespace AspireRedis.Coordination;
 // Keeps the records that are the fold of their events.
 internal sealed partial class Transaction
 {
+    private bool _isFoldingAgain;
+
     public async Task<long> AppendAsync<T>(string id, object message, long? expectedVersion = null)
         where T : class
     {
@@ -70,6 +72,7 @@ internal sealed partial class Transaction
         {
             return false;
         }
+        _isFoldingAgain = true;
         WriteRecord(new RecordWrite(type, id, json, TimeToLive: null, IsReplacement: true) { HistoryVersion = version });
         return true;
     }

@@ -131,13 +131,7 @@ internal sealed partial class Transaction
                 Index(type.IndexKeyOf(place.List, tag), write.Id, place.Score);
                 continue;
             }
-            // Until the index is built, it cannot show that a value is free. A record may only keep the value that it has.
-            var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
-            if (!catalog.IsBuilt(place.Index)
-                && (earlier is null || place.Index.Place(type.Read(key, earlier), write.Id, store.Records.Json) != place))
-            {
-                catalog.ThrowIfNotBuilt(place.Index);
-            }
+            await CheckClaimAsync(key, write, earlier, place).ConfigureAwait(false);
             (_claims ??= []).Add((type, write.Id, place));
         }
 
@@ -152,6 +146,22 @@ internal sealed partial class Transaction
             Index(type.SweepKeyOf(tag), note, expiresAt);
         }
         return after.ToString();
+    }
+
+    /// <summary>Throws if a record takes a new value in a unique index that is not built, and so cannot show that it is free.</summary>
+    private async ValueTask CheckClaimAsync(string key, RecordWrite write, StoredRecord? earlier, Placement place)
+    {
+        var type = write.Type;
+        var catalog = await ReadCatalogAsync(type, type.TagOf(write.Id)).ConfigureAwait(false);
+        // A rewrite visits all records, so it finds each duplicate itself.
+        if (catalog.IsBuilt(place.Index) || _isFoldingAgain)
+        {
+            return;
+        }
+        if (earlier is null || place.Index.Place(type.Read(key, earlier), write.Id, store.Records.Json) != place)
+        {
+            catalog.ThrowIfNotBuilt(place.Index);
+        }
     }
 
     private async ValueTask<long?> ExpiryOfAsync(string key, RecordWrite write, bool exists, Memberships before)

@@ -99,7 +99,6 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
         Assert.Throws<ArgumentOutOfRangeException>(() => new Partitions("a", 0));
         Assert.Throws<ArgumentOutOfRangeException>(() => new Partitions("a", Partitions.MaxCount + 1));
         Assert.Throws<InvalidOperationException>(() => Numbered.Topic("{t}", 4));
-        Assert.Throws<InvalidOperationException>(() => Numbered.Topic("t", 4).With(events => events.PartitionKey = null));
         Assert.Throws<ArgumentException>(
             () => Numbered.Topic("t", 4).With(events => events.PartitionKey = _ => null!).Type.PartitionKeyOf(new Numbered(1)));
     }

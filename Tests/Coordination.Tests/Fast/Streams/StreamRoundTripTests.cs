@@ -22,9 +22,9 @@ public sealed class StreamRoundTripTests
     public static TheoryData<string, Odd> Known => new()
     {
         { "a string where anything may be", new Odd { Note = "n", Element = JsonSerializer.SerializeToElement("5"),
-            Node = JsonValue.Create("6"), Anything = "7" } },
+            Node = JsonValue.Create("6"), Anything = JsonSerializer.SerializeToElement("7") } },
         { "a number where anything may be", new Odd { Note = "n", Element = JsonSerializer.SerializeToElement(5),
-            Node = JsonValue.Create(6), Anything = 7 } },
+            Node = JsonValue.Create(6), Anything = JsonSerializer.SerializeToElement(7) } },
         { "an object where anything may be", new Odd { Note = "n", Element = JsonDocument.Parse("""{"a":[1,null]}""").RootElement,
             Node = new JsonObject { ["b"] = null } } },
         { "null where the default is another", new Odd { Note = "n", Currency = null, Count = null, Colour = null } },
@@ -65,10 +65,13 @@ public sealed class StreamRoundTripTests
     }
 
     [Fact]
-    public void Entries_of_earlier_versions_are_read_from_their_readable_fields()
+    public void Entry_is_read_from_its_readable_fields_unless_a_property_is_missing()
     {
-        var entry = new StreamEntry("1-1", [new("event_type", "line"), new("schema_version", 1), new("sku", "xyz123"), new("quantity", 2)]);
-        Assert.Equal(new Line("xyz123", 2, null), Topic(EverythingJson.Default.Line).Decode(entry.Values));
+        var topic = Topic(EverythingJson.Default.Line);
+        NameValueEntry[] fields = [new("event_type", "line"), new("schema_version", 1), new("sku", "xyz123"), new("quantity", 2)];
+
+        Assert.Equal(new Line("xyz123", 2, 5), topic.Decode([.. fields, new("price", 5)]));
+        Assert.Contains("'price'", Assert.Throws<StreamDecodeException>(() => topic.Decode(fields)).Message, StringComparison.Ordinal);
     }
 
     private static Gen<Odd> Odds()

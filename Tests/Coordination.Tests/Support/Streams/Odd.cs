@@ -9,7 +9,7 @@ public sealed record Odd
 {
     public JsonElement Element { get; init; } = JsonDocument.Parse("1").RootElement;
     public JsonNode? Node { get; init; }
-    public object? Anything { get; init; }
+    public JsonElement? Anything { get; init; }
     public string? Currency { get; init; } = "EUR";
     public int? Count { get; init; } = 7;
     public required string? Note { get; init; }
