@@ -105,7 +105,7 @@ internal static class ProductEndpoints
         IRedisStore store, string? cursor = null, [Range(1, 100, ErrorMessage = "limit must be a whole number from 1 to 100.")] int limit = 20,
         CancellationToken cancellationToken = default)
     {
-        var page = await store.ListAsync<Product>(ProductExtensions.BySku, value: null, cursor, limit, cancellationToken: cancellationToken);
+        var page = await store.ListAsync<Product>(ProductExtensions.BySku, null, cursor, limit, cancellationToken: cancellationToken);
         return TypedResults.Ok(new ProductPage([.. page.Items.Select(item => item.Value)], page.Next));
     }
 

@@ -192,7 +192,7 @@ public abstract class IndexCases : TestHosts
             else if (choice == 2)
             {
                 await SweepAsync(step);
-                var expected = model.Values.Sum(hold => new object?[] { hold.Owner, hold.Rank, hold.Code }.Count(value => value is not null));
+                var expected = model.Values.Sum(hold => new object?[] { hold.Owner, hold.Rank, hold.Code }.OfType<object>().Count());
                 var notes = expiring.Count(id => model[id] != new Hold(null, null, null));
                 Assert.Equal(expected + notes, (await AllEntriesAsync()).Count);
             }
@@ -203,7 +203,8 @@ public abstract class IndexCases : TestHosts
             var owner = s_owners[random.Next(s_owners.Length)];
             var code = s_codes[random.Next(s_codes.Length)];
             Assert.Equal(Join(model.Where(item => item.Value.Owner == owner)), await ListAsync("by-owner", owner));
-            Assert.Equal(Join(model.Where(item => item.Value.Rank is not null).OrderBy(item => item.Value.Rank)), await ListAsync("by-rank"));
+            var ranked = model.Where(item => item.Value.Rank is not null).OrderBy(item => item.Value.Rank);
+            Assert.Equal(Join(ranked), await ListAsync("by-rank"));
             Assert.Equal(model.FirstOrDefault(item => item.Value.Code == code).Key, (await Store.FindAsync<Hold>("code", code))?.Key);
         }
     }

@@ -34,7 +34,8 @@ internal sealed class JobStore(
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
         var entries = await storage.ListAsync(IndexKeyOf(name, All), after, PageSize + 1, descending: false, cancellationToken)
             .ConfigureAwait(false);
-        var states = await Task.WhenAll(entries.Take(PageSize).Select(entry => GetAsync(entry.Id, cancellationToken))).ConfigureAwait(false);
+        var reads = entries.Take(PageSize).Select(entry => GetAsync(entry.Id, cancellationToken));
+        var states = await Task.WhenAll(reads).ConfigureAwait(false);
         var next = entries.Length > PageSize ? entries[PageSize - 1].ToCursor() : null;
         return new([.. states.OfType<RecurringJobState>().Select(state => state.ToStatus())], next);
     }

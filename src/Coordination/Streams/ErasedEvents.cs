@@ -22,7 +22,8 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
     {
         try
         {
-            if (StreamFields.Find(fields, StreamFields.RawEventType) == type.Name && type.Decode(fields) is TEvent found && predicate(found))
+            var isOfType = StreamFields.Find(fields, StreamFields.RawEventType) == type.Name;
+            if (isOfType && type.Decode(fields) is TEvent found && predicate(found))
             {
                 Found++;
                 return true;
