@@ -17,7 +17,9 @@ public static class ShopContracts
             .Event<ReservationPaid>(paid => paid.OrderId, options => options.Stream = "events:order-paid")
             .Event<OrderEnded>(ended => ended.OrderId)
             .Event<EmailRequested>(email => email.OrderId, options => options.Stream = "email_stream");
-        redis.Partition(partitions.Products).Event<ReservationOverdue>(overdue => overdue.Sku);
+        redis.Partition(partitions.Products)
+            .Event<ReservationOverdue>(overdue => overdue.Sku)
+            .Event<ItemsSold>(sold => sold.Sku);
         return redis.Configure(options => options.SerializerOptions.RespectNullableAnnotations = true);
     }
 }

@@ -21,9 +21,9 @@ redis.Partition(partitions.Products)
     .Record<ReservedItems>()
     .Record<UnpaidItems>()
     .Record<AbandonedLines>()
-    .Record<ProductSales>()
-    // The sales figures can be rebuilt from these events.
-    .Event<ItemsSold>(sold => sold.Sku, options => options.RetentionPeriod = TimeSpan.FromDays(400));
+    .Record<ProductSales>();
+// The sales figures can be rebuilt from these events.
+redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
 redis.AddBatchHandler<OrderPaid, Settlement>("stock")
     .AddHandler<ReservationPaid, Settlement>("stock")
     .AddHandler<OrderEnded, Settlement>("stock")

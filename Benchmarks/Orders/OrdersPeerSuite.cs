@@ -60,7 +60,8 @@ internal sealed class OrdersPeerSuite : ISuite
         {
             var next = 0;
             var began = Stopwatch.GetTimestamp();
-            var times = await Round.RunAsync(customers, length, _ => redis.OrderAsync(sql.Orders, Interlocked.Increment(ref next) % Products));
+            var times = await Round.RunAsync(
+                customers, length, _ => redis.OrderAsync(sql.Orders, Interlocked.Increment(ref next) % Products));
             await sql.SettleAsync(times.Count);
             return Load.Of(times, times.Count / Stopwatch.GetElapsedTime(began).TotalSeconds);
         }

@@ -1,7 +1,6 @@
 using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 using AspireRedis.Inventory.Products;
-using AspireRedis.Inventory.Sales;
 
 namespace AspireRedis.Inventory.Reservations;
 

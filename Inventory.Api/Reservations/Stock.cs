@@ -55,7 +55,8 @@ internal sealed class Stock(
         var groups = lines.GroupBy(line => partitions.Products.NumberOf(line.Sku)).ToList();
         if (groups.Count == 1)
         {
-            return await store.TransactAsync(tx => ReserveAsync(tx, buyer, lines, isDryRun: false), new() { Locks = locks }, cancellationToken);
+            return await store.TransactAsync(
+                tx => ReserveAsync(tx, buyer, lines, isDryRun: false), new() { Locks = locks }, cancellationToken);
         }
 
         // A transaction cannot span partitions, so check the stock in each partition before reserving anything.

@@ -1,9 +1,7 @@
+using AspireRedis.Contracts;
 using AspireRedis.Coordination;
 
 namespace AspireRedis.Inventory.Sales;
-
-/// <summary>Items of a product were sold, to one or more orders. Each product numbers its events, starting at 1.</summary>
-internal sealed record ItemsSold(string Sku, long Number, long Quantity);
 
 /// <summary>The sales figures of a product. The id is the SKU.</summary>
 /// <param name="Epoch">The number of rebuilds.</param>

@@ -12,7 +12,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using Xunit;
 
 namespace AspireRedis.Pages.Tests.Support;
 
@@ -120,7 +119,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         using var http = ClientOf("ann");
         using var response = await http.PostAsJsonAsync(action, body);
-        Assert.True(response.StatusCode == expected, await response.Content.ReadAsStringAsync());
+        Xunit.Assert.True(response.StatusCode == expected, await response.Content.ReadAsStringAsync());
         return await response.Content.ReadFromJsonAsync<JsonElement>();
     }
 

@@ -1,3 +1,4 @@
+using AspireRedis.Contracts;
 using AspireRedis.Inventory.Sales;
 
 namespace AspireRedis.Shop.Tests.Fast;

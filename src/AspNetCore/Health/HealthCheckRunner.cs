@@ -27,8 +27,9 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
             var scope = scopes.CreateAsyncScope();
             await using var disposal = scope.ConfigureAwait(false);
             var instance = check.Factory(scope.ServiceProvider);
-            result = await Task.Run(() => instance.CheckHealthAsync(new() { Registration = check }, token), token)
-                .WaitAsync(token).ConfigureAwait(false);
+            var context = new HealthCheckContext { Registration = check };
+            var running = Background.Start(() => Task.Run(() => instance.CheckHealthAsync(context, token), token));
+            result = await running.WaitAsync(token).ConfigureAwait(false);
         }
         catch (Exception e)
         {
