@@ -9,19 +9,27 @@ var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
 builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddLiveStreams();
 builder.Services.AddOptions<ReservationOptions>().BindConfiguration("Reservations").ValidateDataAnnotations().ValidateOnStart();
-builder.Services.AddSingleton<Stock>().AddSingleton<ProductFeed>();
+builder.Services.AddSingleton<Stock>();
+builder.Services.AddSingleton<AbandonedLineCounter>();
+builder.Services.AddSingleton<ProductFeed>();
 
 var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
-builder.AddRedisCoordination().AddShopContracts(partitions)
-    .ConfigureRecord<Product>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<StockChange>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ReservedItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<UnpaidItems>(record => record.Partitions = partitions.Products)
-    .ConfigureRecord<ProductSales>(record => record.Partitions = partitions.Products)
-    .AddHandler<OrderPaid, Stock>("stock")
-    .AddHandler<OrderEnded, Stock>("stock")
-    .AddHandler<OrderPaid, SalesProjection>(SalesProjection.Group)
-    .AddChannelHandler<ProductChanged, ProductFeed>();
+var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
+redis.Partition(partitions.Products)
+    .Record<Product>(ProductExtensions.DeclareIndexes)
+    .Record<StockChange>()
+    .Record<ReservedItems>()
+    .Record<UnpaidItems>()
+    .Record<AbandonedLines>()
+    .Record<ProductSales>();
+// The sales figures can be rebuilt from these events.
+redis.ConfigureEvent<ItemsSold>(options => options.RetentionPeriod = TimeSpan.FromDays(400));
+redis.AddBatchHandler<OrderPaid, Settlement>("stock")
+    .AddHandler<ReservationPaid, Settlement>("stock")
+    .AddHandler<OrderEnded, Settlement>("stock")
+    // Reminders are repeated, so they would take much memory if they were kept.
+    .AddHandler<ReservationOverdue, Reminders>("reminders", group => group.DeleteHandled = true)
+    .AddBatchHandler<ItemsSold, SalesProjection>(SalesProjection.Group);
 builder.AddRedisRateLimits();
 
 var app = builder.Build();
@@ -29,5 +37,7 @@ app.UseServiceDefaults();
 app.UseRateLimiter();
 app.MapApiReference();
 app.MapProducts();
+app.MapStock();
+app.MapSales();
 app.MapReservations();
 app.RunService();

@@ -2,9 +2,9 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Builds the ACL rules for a Redis user. A service names only its own records, streams, locks and channels.</summary>
 /// <remarks>
-/// The rules always allow connecting, following a failover and waiting for replicas. They need Redis 7.0 or newer. Each feature gets a
-/// selector, so its commands apply only to its own keys. Immutable: each method returns a new instance, and throws an
-/// <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
+/// The rules always allow connecting, following a failover, waiting for replicas, and reporting to the page for operators. They need
+/// Redis 7.0 or newer. Each feature gets a selector, so its commands apply only to its own keys. Immutable: each method returns a new
+/// instance, and throws an <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
 /// </remarks>
 public sealed class RedisAccessRules
 {
@@ -20,7 +20,7 @@ public sealed class RedisAccessRules
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "
         + "+cluster|nodes +asking +time +wait +multi +exec +discard (~* +eval +evalsha) (%R~redis:* +get +pttl) "
-        + "(~commit:* ~fence:* +get +getrange +set +del)";
+        + "(~commit:* ~fence:* +get +getrange +set +del) (~redis:instances +hset +hdel +hgetall +hvals)";
 
     // The keys and channels that each list of commands applies to.
     private readonly (string Commands, string Pattern)[] _grants = [];
@@ -33,9 +33,14 @@ public sealed class RedisAccessRules
     private RedisAccessRules((string, string)[] grants) => _grants = grants;
 
     /// <summary>Allows reading and changing records, and their indexes.</summary>
-    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordOptions.Name"/>.</param>
+    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.</param>
     public RedisAccessRules Records(params string[] names)
         => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
+
+    /// <summary>Allows <see cref="Records"/> that are the fold of their events. Also allow <see cref="Publishes"/> for these.</summary>
+    /// <param name="names">The names of the record types.</param>
+    public RedisAccessRules Histories(params string[] names)
+        => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:*"]);
 
     /// <summary>Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.</summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
@@ -68,7 +73,7 @@ public sealed class RedisAccessRules
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules InspectsLocks(params string[] prefixes) => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
 
-    /// <summary>Allows <c>SCAN</c>, with which the page for operators finds locks. It reveals the names of all keys.</summary>
+    /// <summary>Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all keys.</summary>
     public RedisAccessRules ListsKeys() => new([.. _grants, ("+scan", "resetkeys")]);
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
@@ -78,6 +83,7 @@ public sealed class RedisAccessRules
             $"~recurring-job-*:{{default}}:{name}*", $"~index:recurring-job-*:{{default}}:{name}:*",
             "~recurring-job-state:partitions", "~recurring-job-declaration:partitions"])
             .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })])
+            .Locks("lock:recurring-job-*:{default}:indexes")
             .WithMarks([.. names.Select(name => $"job:{name}")]);
 
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>

@@ -70,7 +70,7 @@ internal sealed class StateReader : IAsyncDisposable
     public async Task<bool> MayHaveDeletedOrdersAsync()
     {
         var old = (DateTimeOffset.UtcNow - s_minRetentionPeriod).ToUnixTimeMilliseconds();
-        foreach (var stream in new ShopStreams(_partitions).OrderPaid)
+        foreach (var stream in new ShopStreams(_partitions).ItemsSold)
         {
             var info = (await Database.ExecuteAsync("XINFO", "STREAM", (RedisKey)stream)).ToDictionary();
             if ((long)info["entries-added"] > (long)info["length"] || await Database.StreamRangeAsync(stream, maxId: old, count: 1) is [_])
@@ -112,7 +112,7 @@ internal sealed class StateReader : IAsyncDisposable
                 // SCAN may return a key that has expired since, or return a key twice while its slot is being moved.
                 foreach (var (key, value) in page.Zip(values).Where(found => !found.Second.IsNull))
                 {
-                    all[$"{key}".Split("}:", 2)[1]] = JsonSerializer.Deserialize<T>($"{value}".Split(' ', 2)[1], s_json)!;
+                    all[$"{key}".Split("}:", 2)[1]] = JsonSerializer.Deserialize<T>($"{value}".Split('\n', 2)[1], s_json)!;
                 }
             }
         }

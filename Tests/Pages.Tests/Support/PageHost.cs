@@ -12,13 +12,18 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using Xunit;
 
 namespace AspireRedis.Pages.Tests.Support;
 
 internal sealed record MailRequested(string OrderId, string Subject, string Password = "", Card? Card = null);
 
 internal sealed record Card(string Holder, string Number);
+
+internal sealed record Purchase(string Status, Card Card, string Password = "");
+
+internal sealed record Wallet(int Balance);
+
+internal sealed record CardCharged(int Amount, Card Card);
 
 internal sealed record OrderPlaced(string OrderId, decimal Total);
 
@@ -35,6 +40,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     public Uri Url => new(_app.Urls.Single());
 
+    public string ConnectionString => _app.Configuration["ConnectionStrings:redis"]!;
+
     public Mailer Mailer => Get<Mailer>();
 
     public IEventPublisher Publisher => Get<IEventPublisher>();
@@ -43,7 +50,8 @@ internal sealed class PageHost : IAsyncDisposable
 
     /// <summary>Starts the service, with a Redis server of its own unless there is a connection string.</summary>
     public static async Task<PageHost> StartAsync(
-        string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null)
+        string? connectionString = null, string mails = Mails, string environment = "Production", Action<WebApplication>? map = null,
+        Action<IServiceCollection>? configure = null)
     {
         var servers = connectionString is null ? await OwnServers.StartAsync() : null;
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions { EnvironmentName = environment });
@@ -57,11 +65,17 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthentication("name").AddScheme<AuthenticationSchemeOptions, NameAsToken>("name", null);
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
-        builder.AddRedisCoordination()
-            .ConfigureEvent<MailRequested>(e => (e.Stream, e.Partitions, e.PartitionKey) = (mails, new("orders", 4), mail => mail.OrderId))
+        var coordination = builder.AddRedisCoordination();
+        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails)
+            .Record<Purchase>();
+        coordination.Record<Wallet>(record => record
+            .StartsWith<CardCharged>(charged => new Wallet(charged.Amount))
+            .Fold<CardCharged>((wallet, charged) => new Wallet(wallet.Balance + charged.Amount)));
+        coordination
             .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
+        configure?.Invoke(builder.Services);
         var host = new PageHost(builder.Build(), servers);
         host.Get<IHostEnvironment>().ApplicationName = "Orders.Api";
         try
@@ -82,6 +96,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         (page.ViewPolicy, page.ActionPolicy, page.AsksForToken) = ("viewers", "operators", true);
         page.TraceUrl = new Uri("https://traces.example/detail/");
+        page.Records.UnionWith(["purchase", "wallet"]);
         page.HiddenFields.UnionWith(["password", "number"]);
     }
 
@@ -104,7 +119,7 @@ internal sealed class PageHost : IAsyncDisposable
     {
         using var http = ClientOf("ann");
         using var response = await http.PostAsJsonAsync(action, body);
-        Assert.True(response.StatusCode == expected, await response.Content.ReadAsStringAsync());
+        Xunit.Assert.True(response.StatusCode == expected, await response.Content.ReadAsStringAsync());
         return await response.Content.ReadFromJsonAsync<JsonElement>();
     }
 

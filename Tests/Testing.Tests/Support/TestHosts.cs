@@ -60,9 +60,23 @@ public abstract class TestHosts : IAsyncLifetime
         Connect(builder);
         var host = builder.Build();
         _hosts.Add(host);
-        await host.StartAsync();
+        try
+        {
+            await host.StartAsync();
+        }
+        catch
+        {
+            // A host that has not started cannot stop.
+            _hosts.Remove(host);
+            host.Dispose();
+            throw;
+        }
         return host;
     }
+
+    /// <summary>Starts a host, and returns its store.</summary>
+    protected async Task<IRedisStore> StoreAsync(Action<RedisCoordinationBuilder>? configure = null)
+        => (await StartAsync(configure)).Services.GetRequiredService<IRedisStore>();
 
     protected Task<IHost> StartHandlerAsync(Action<ConsumerGroupOptions>? configure = null)
         => StartAsync(redis => redis.AddHandler<Credited, Handler>("bank", configure));

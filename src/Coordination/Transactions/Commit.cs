@@ -22,6 +22,9 @@ internal sealed class Commit
     /// <summary>Gets the version that each key must still have.</summary>
     public Dictionary<string, string> Reads { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>Gets the <see cref="StoredRecord.Shape"/> that each record must have, if it exists. These records were not read.</summary>
+    public Dictionary<string, string> Shapes { get; } = new(StringComparer.Ordinal);
+
     /// <summary>Gets the last write to each key.</summary>
     public Dictionary<string, Change.Write> Writes { get; } = new(StringComparer.Ordinal);
 
@@ -36,6 +39,9 @@ internal sealed class Commit
 
     /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
     public List<string> FreeLocks { get; } = [];
+
+    /// <summary>Gets, for some of the <see cref="FreeLocks"/>, a key that must not exist. Its check needs no command of its own.</summary>
+    public Dictionary<string, string> AbsentWithLock { get; } = new(StringComparer.Ordinal);
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;
 

@@ -6,12 +6,18 @@ internal interface IStorage
     /// <summary>Returns the current value and version of a key or a <see cref="HashField"/>.</summary>
     Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken);
 
+    /// <summary>Returns the time until a key expires; null if it never does, or does not exist.</summary>
+    Task<TimeSpan?> TimeToLiveAsync(string key);
+
     /// <summary>Applies all changes of a commit if its checks succeed. Otherwise, applies none.</summary>
     /// <remarks>Commits under one lease should be applied in the order of these calls. Otherwise, they have needless conflicts.</remarks>
     Task<CommitOutcome> CommitAsync(Commit commit);
 
     /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
     Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken);
+
+    /// <summary>Returns the keys of strings that start with a prefix, in batches. A key can appear twice.</summary>
+    IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken);
 
     /// <inheritdoc cref="PartitionLayout.EnsureAsync"/>
     ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken);
