@@ -59,7 +59,8 @@ internal static class ShopRedisExtensions
                     $"{TlsKey} works only with the topologies 'sentinel' and 'cluster'. With 'single', Aspire enables TLS if the developer "
                     + "certificate is trusted.");
             }
-            var single = builder.AddRedis("redis").WithRedisInsight().WithShopUsers();
+            // By default, Aspire's Redis saves only snapshots, so a crash would lose the latest orders.
+            var single = builder.AddRedis("redis").WithArgs("--appendonly", "yes").WithRedisInsight().WithShopUsers();
             return keepsData ? single.WithDataVolume() : single;
         }
         if (topology == ShopTopology.Cluster)

@@ -28,9 +28,13 @@ public static class RedisClientBuilderExtensions
     /// <list type="bullet">
     /// <item>
     /// <c>redis</c> is unhealthy if no primary responds. With Sentinel, <c>redis</c> is degraded if there is no replica or no quorum
-    /// of Sentinels. With a Redis Cluster, <c>redis</c> is degraded if only some shards respond, or if a shard has no replica.
+    /// of Sentinels. With a Redis Cluster, <c>redis</c> is degraded if only some shards respond, if a shard has no replica, or while a
+    /// slot moves key by key.
     /// </item>
-    /// <item><c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>.</item>
+    /// <item>
+    /// <c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>, and unhealthy if the library
+    /// does not support it.
+    /// </item>
     /// <item><c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.</item>
     /// <item>
     /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck or has just failed.

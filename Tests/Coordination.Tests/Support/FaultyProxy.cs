@@ -17,7 +17,7 @@ internal sealed class FaultyProxy : IDisposable
 {
     private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource _closed = new();
-    private readonly ConfigurationOptions _server;
+    private volatile ConfigurationOptions _server;
     private readonly ConcurrentQueue<TcpClient> _clients = new();
     private readonly TaskCompletionSource _crashed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Fault? _fault;
@@ -65,6 +65,9 @@ internal sealed class FaultyProxy : IDisposable
 
     /// <summary>Holds all replies until a task completes. The commands that arrive meanwhile belong to one round trip.</summary>
     public void HoldReplies(Task until) => Volatile.Write(ref _repliesHeld, until);
+
+    /// <summary>Leads new connections to another server. Open connections stay where they are.</summary>
+    public void Redirect(string connectionString) => _server = RedisConnectionString.Parse(connectionString);
 
     /// <summary>Closes the clients' current connections. A delayed request still reaches the server afterwards.</summary>
     public void DisconnectClients()

@@ -54,6 +54,14 @@ internal sealed class TestHost(IHost host, LogLines log) : IAsyncDisposable
     public async Task<HealthReportEntry> ConsumerHealthAsync()
         => (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == "consumers")).Entries["consumers"];
 
+    /// <summary>Waits until a health check has a status, and its description contains a text.</summary>
+    public Task UntilHealthAsync(string name, HealthStatus status, string text = "") => Eventually.HoldsAsync(async () =>
+    {
+        var entry = (await Get<HealthCheckService>().CheckHealthAsync(check => check.Name == name)).Entries[name];
+        Assert.True(entry.Status == status, $"{entry.Status}: {entry.Description}");
+        Assert.Contains(text, entry.Description ?? "", StringComparison.Ordinal);
+    }, $"the check {name} is {status}");
+
     public Task StopAsync() => host.StopAsync();
 
     public async ValueTask DisposeAsync()

@@ -5,10 +5,10 @@ namespace AspireRedis.AspNetCore;
 
 /// <summary>
 /// Checks that each shard in a Redis Cluster has a primary that responds and a replica in sync. The result is unhealthy if no shard
-/// responds. The result is degraded if only some shards fail the check, because requests for the other shards still work. This check writes
-/// nothing.
+/// responds. The result is degraded if only some shards fail the check or a slot is moving, because other requests still work. This check
+/// writes nothing.
 /// </summary>
-internal sealed class ClusterHealthCheck(IDeploymentInspector inspector, TimeProvider clock) : IHealthCheck
+internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeploymentInspector inspector, TimeProvider clock) : IHealthCheck
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
 
@@ -30,12 +30,26 @@ internal sealed class ClusterHealthCheck(IDeploymentInspector inspector, TimePro
             ? $"{status.Primary}, {status.Replicas.Count(r => r.IsInSync)} replicas, slots {s.Slots}" : $"no response, slots {s.Slots}"));
         var silent = shards.Where(s => s.Status is null).ToList();
         var alone = shards.Where(s => s.Status?.Replicas.Any(r => r.IsInSync) == false).ToList();
-        return silent.Count == shards.Count
-            ? new HealthCheckResult(context.Registration.FailureStatus,
-                shards.Count == 0 ? "The cluster has no known shards." : "No shard in the cluster responds.", data: data)
-            : silent.Count > 0 ? HealthCheckResult.Degraded($"{Names(silent)}: no response.", data: data)
-            : alone.Count > 0 ? HealthCheckResult.Degraded($"{Names(alone)}: no replica.", data: data)
-            : HealthCheckResult.Healthy($"All {shards.Count} shards in the cluster have a primary and a replica.", data);
+        if (silent.Count == shards.Count)
+        {
+            var reason = shards.Count == 0 ? "The cluster has no known shards." : "No shard in the cluster responds.";
+            return new HealthCheckResult(context.Registration.FailureStatus, reason, data: data);
+        }
+        if (silent.Count > 0)
+        {
+            return HealthCheckResult.Degraded($"{Names(silent)}: no response.", data: data);
+        }
+        if (deployment.MovingSlots is [_, ..] moving)
+        {
+            return HealthCheckResult.Degraded(
+                $"Slot {string.Join(", ", moving)}: moving key by key. Its transactions and locks wait or fail until the move has ended.",
+                data: data);
+        }
+        if (alone.Count > 0)
+        {
+            return HealthCheckResult.Degraded($"{Names(alone)}: no replica.", data: data);
+        }
+        return HealthCheckResult.Healthy($"All {shards.Count} shards in the cluster have a primary and a replica.", data);
     }
 
     private static string Names(List<ShardStatus> shards) => $"Shard {string.Join(", ", shards.Select(s => s.Number))}";

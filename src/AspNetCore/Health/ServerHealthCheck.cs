@@ -6,8 +6,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Warns of problems that can soon affect a primary, such as low memory, low disk space or missing replicas. The result is degraded at
-/// worst, never unhealthy, because the service still works. If Redis fails, the health check <c>redis</c> reports it. This check sends no
+/// Warns of problems that can soon affect a primary, such as low memory, low disk space or missing replicas. The result is unhealthy
+/// only if the library cannot work with a server at all. If Redis fails, the health check <c>redis</c> reports it. This check sends no
 /// commands, but uses the latest readings from <see cref="ServerMonitor"/>.
 /// </summary>
 internal sealed class ServerHealthCheck(
@@ -24,6 +24,11 @@ internal sealed class ServerHealthCheck(
         }
         var servers = readings.OrderBy(r => r.Key).Select(r => r.Value).ToList();
         var data = servers.DistinctBy(s => s.Node).ToDictionary(s => s.Node, s => (object)Describe(s));
+        if (servers.Find(s => s.UnsupportedReason is not null) is { } unsupported)
+        {
+            var description = $"{unsupported.Node} is not supported. {unsupported.UnsupportedReason}";
+            return Task.FromResult(HealthCheckResult.Unhealthy(description, data: data));
+        }
         var problems = servers.SelectMany(s => ProblemsOf(s).Select(problem => $"{s.Node} {problem}.")).ToList();
         return Task.FromResult(servers.Count == 0 ? HealthCheckResult.Healthy("No primary has been checked yet.")
             : problems.Count == 0 ? HealthCheckResult.Healthy(data: data)
@@ -38,6 +43,10 @@ internal sealed class ServerHealthCheck(
             yield return string.Create(CultureInfo.InvariantCulture,
                 $"has not reported its state for {(now - reading.At).TotalSeconds:0} s");
             yield break;
+        }
+        if (reading.LacksAppendOnlyFile && limits.RequireAppendOnlyFile)
+        {
+            yield return "has no append-only file, so a crash can lose committed data: set appendonly to yes";
         }
         if (reading.EvictionPolicy is { } policy)
         {

@@ -19,6 +19,12 @@ public sealed class ServerHealthOptions
     /// </summary>
     public long MinFreeDisk { get; set; } = 1024 * 1024 * 1024;
 
+    /// <summary>
+    /// Gets or sets a value indicating whether a primary must have an append-only file. Default true. Set it to false if your vendor
+    /// protects the data in another way, or if you can afford to lose it.
+    /// </summary>
+    public bool RequireAppendOnlyFile { get; set; } = true;
+
     /// <summary>Gets or sets the maximum time since a replica last acknowledged data. Default 10 s.</summary>
     public TimeSpan MaxReplicaLag { get; set; } = TimeSpan.FromSeconds(10);
 

@@ -81,7 +81,11 @@ public sealed class RedisDeployment : IAsyncDisposable
         _watching = address is null ? _watching : Background.Run(async () =>
         {
             await _primary.Starting.ConfigureAwait(false);
-            await (_checked is { } single ? address.WatchAsync(single, _stopping.Token) : Task.CompletedTask).ConfigureAwait(false);
+            if (_checked is { } single)
+            {
+                await Task.WhenAll(address.WatchAsync(single, _stopping.Token), address.WatchAddressAsync(options, _stopping.Token))
+                    .ConfigureAwait(false);
+            }
         });
 
         IConnectionMultiplexer Shared() => _refusal is null && _cluster is null && connecting.IsCompletedSuccessfully ? connecting.Result
@@ -142,6 +146,9 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
     internal Task SlotMapChanged => _cluster!.Cluster.SlotMapChanged;
+
+    /// <summary>Gets the slots of the cluster that are moving to another shard key by key.</summary>
+    internal IReadOnlyList<int> MovingSlots => _cluster!.Cluster.MovingSlots;
 
     /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
     internal Task Connected => Connecting is null ? _cluster?.Cluster.TopologyReady ?? Task.CompletedTask : ConnectOnceAsync();
@@ -357,6 +364,20 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
     internal ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
         => _primary?.WaitUntilStartedAsync(cancellationToken) ?? default;
+
+    /// <summary>Waits until the slot of a key has left a shard. Without a cluster, waits until the token is cancelled.</summary>
+    internal async Task WaitUntilMovedAsync(RedisKey key, RedisPrimary from, CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var changed = IsCluster ? SlotMapChanged : Task.Delay(Timeout.Infinite, cancellationToken);
+            if (PrimaryOf(key) != from)
+            {
+                return;
+            }
+            await changed.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
 
     private async Task ConnectOnceAsync()
     {

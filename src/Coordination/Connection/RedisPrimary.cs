@@ -134,6 +134,9 @@ internal sealed class RedisPrimary(
         return known.WaitAsync(cancellationToken);
     }
 
+    /// <summary>Makes the next call of <see cref="CapabilitiesAsync"/> ask the server again.</summary>
+    public void ForgetCapabilities() => _capabilities = null;
+
     /// <summary>Returns the script with the guard's check, if the script needs one.</summary>
     public RedisScript Guarded(RedisScript script) => guard is null || script.IsForAnyRegion ? script : script.Guarded(guard);
 

@@ -21,6 +21,9 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
     // Never reset. Otherwise, writes would silently become less durable while a replica is down.
     private volatile bool _hasReplicas;
 
+    /// <summary>Gets the level that the application has configured; null if there is none.</summary>
+    public Durability? Configured => configured;
+
     /// <summary>Returns the level for a write to a key.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public async ValueTask<Durability> ForAsync(RedisKey key, CancellationToken cancellationToken)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using AspireRedis.Coordination.Connection;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -25,9 +26,13 @@ internal sealed class LeaseChannel(
 {
     private const string Prefix = "lease-wake:";
 
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
+
     private readonly RedisChannel _channel = RedisChannel.Literal($"{Prefix}{providerId}");
     private readonly Lock _gate = new();
+    private readonly CancellationTokenSource _stopping = new();
     private Subscription? _subscription;
+    private Task? _following;
 
     public bool IsListening(IConnectionMultiplexer connection)
         => Volatile.Read(ref _subscription) is { } s && ReferenceEquals(s.Connection, connection) && s.Confirmed.IsCompletedSuccessfully;
@@ -45,12 +50,19 @@ internal sealed class LeaseChannel(
                 _subscription = current = new Subscription(
                     connection, new SubscriptionWatch(connection, onRestored, logger), SubscribeAsync(connection));
             }
+            if (deployment.IsCluster)
+            {
+                _following ??= Background.Run(() => Loop.KeepRunningAsync(s_retryPause, deployment.Clock, FollowAsync,
+                    e => logger.LogDebug(e, "Could not subscribe on another shard. This will be retried."), _stopping.Token));
+            }
             return current.Confirmed;
         }
     }
 
     public async ValueTask DisposeAsync()
     {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await (_following ?? Task.CompletedTask).ConfigureAwait(false);
         Subscription? subscription;
         lock (_gate)
         {
@@ -66,6 +78,23 @@ internal sealed class LeaseChannel(
         {
             logger.LogDebug(e, "Could not unsubscribe. The subscription ends when its connection closes.");
         }
+    }
+
+    /// <summary>
+    /// Moves the subscription if its shard has lost all slots, because the shard may leave the cluster. Every other shard receives the
+    /// messages too. Returns after the next change of the slots.
+    /// </summary>
+    private async Task FollowAsync()
+    {
+        var changed = deployment.SlotMapChanged;
+        var current = Volatile.Read(ref _subscription)!;
+        var isServing = deployment.Primaries.Any(primary => primary.Connection == current.Connection);
+        if (!isServing || current.Confirmed.IsFaulted)
+        {
+            await ListenAsync(isServing ? current.Connection : deployment.Connection).WaitAsync(_stopping.Token).ConfigureAwait(false);
+            onRestored();
+        }
+        await changed.WaitAsync(_stopping.Token).ConfigureAwait(false);
     }
 
     private async Task SubscribeAsync(IConnectionMultiplexer connection)

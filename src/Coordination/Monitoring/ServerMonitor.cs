@@ -15,14 +15,15 @@ namespace AspireRedis.Coordination;
 /// </summary>
 /// <param name="deployment">The deployment.</param>
 /// <param name="readings">The collection that receives the state of each primary.</param>
+/// <param name="durability">The default durability, which the servers must support.</param>
 /// <param name="clock">The clock.</param>
 /// <param name="logger">The logger.</param>
 /// <param name="key">
 /// The service key of an additional deployment, which is added to its metrics as a tag; null for the first deployment.
 /// </param>
 internal sealed class ServerMonitor(
-    RedisDeployment deployment, ServerReadings readings, TimeProvider clock, ILogger<ServerMonitor> logger, string? key = null)
-    : BackgroundService
+    RedisDeployment deployment, ServerReadings readings, DefaultDurability durability, TimeProvider clock,
+    ILogger<ServerMonitor> logger, string? key = null) : BackgroundService
 {
     private static readonly Gauge<long> s_memory = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.memory.used", "By", "Memory used by the primary.");
@@ -65,7 +66,12 @@ internal sealed class ServerMonitor(
     internal async Task RefreshAsync(CancellationToken cancellationToken)
     {
         await Task.WhenAny(deployment.WaitUntilStartedAsync(cancellationToken).AsTask()).ConfigureAwait(false);
-        foreach (var primary in deployment.Primaries)
+        var primaries = deployment.Primaries;
+        foreach (var emptiedShard in readings.Keys.Except(primaries.Select(primary => primary.Index)))
+        {
+            readings.TryRemove(emptiedShard, out _);
+        }
+        foreach (var primary in primaries)
         {
             TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
             var query = primary.InfoAsync("default", cancellationToken);
@@ -76,13 +82,14 @@ internal sealed class ServerMonitor(
                 s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
             }
             var (node, info) = await query.ConfigureAwait(false);
-            var reading = new ServerReading(node, info, readings.GetValueOrDefault(primary.Index), clock.GetUtcNow());
+            var before = readings.GetValueOrDefault(primary.Index);
+            var reading = new ServerReading(node, info, before, clock.GetUtcNow());
             reading = reading with { FreeDisk = await ReportedAsync("redis:disk").ConfigureAwait(false) ?? reading.FreeDisk };
-            if (reading.EvictionPolicy is { } policy && policy != readings.GetValueOrDefault(primary.Index)?.EvictionPolicy)
+            if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
             {
-                logger.LogWarning("When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. Set its "
-                    + "maxmemory-policy (the eviction policy) to noeviction.", reading.Node, policy);
+                reading = reading with { UnsupportedReason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false) };
             }
+            LogNewProblems(reading, before);
             readings[primary.Index] = reading;
             Record(reading, tags);
             if (await ReportedAsync("redis:backup").ConfigureAwait(false) is { } backup)
@@ -94,6 +101,43 @@ internal sealed class ServerMonitor(
             {
                 CheckQuorum(follower);
             }
+        }
+    }
+
+    /// <summary>Returns the reason why the library cannot work with a primary; null if it can.</summary>
+    private async Task<string?> CheckAsync(RedisPrimary primary, ServerReading? before, CancellationToken cancellationToken)
+    {
+        if (before is not null)
+        {
+            // Another server may have taken the place of the previous one.
+            primary.ForgetCapabilities();
+        }
+        try
+        {
+            await ServerRequirements.CheckAsync(primary, durability.Configured ?? Durability.Memory, cancellationToken)
+                .ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e) when (e is NotSupportedException or DurabilityNotSupportedException)
+        {
+            return e.Message;
+        }
+    }
+
+    private void LogNewProblems(ServerReading reading, ServerReading? before)
+    {
+        if (reading.UnsupportedReason is { } reason && reason != before?.UnsupportedReason)
+        {
+            logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
+        }
+        if (reading.LacksAppendOnlyFile && before?.LacksAppendOnlyFile != true)
+        {
+            logger.LogWarning("{Primary} has no append-only file, so a crash can lose committed data. Set appendonly to yes.", reading.Node);
+        }
+        if (reading.EvictionPolicy is { } policy && policy != before?.EvictionPolicy)
+        {
+            logger.LogWarning("When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. Set its "
+                + "maxmemory-policy (the eviction policy) to noeviction.", reading.Node, policy);
         }
     }
 

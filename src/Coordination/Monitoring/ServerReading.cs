@@ -33,6 +33,7 @@ internal sealed record ServerReading
         Memory = Number("used_memory");
         MaxMemory = Number("maxmemory") is > 0 and var limit ? limit : Number("total_system_memory");
         EvictionPolicy = info.Find("maxmemory_policy") is { } policy and not "noeviction" && info.Find("maxmemory") != "0" ? policy : null;
+        LacksAppendOnlyFile = info.Find("aof_enabled") == "0";
         FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
         FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address) && info.Find("process_id") is { } process
             ? LocalServer.DiskOf(process)?.Free : null;
@@ -63,6 +64,12 @@ internal sealed record ServerReading
     /// <summary>The policy by which the primary deletes keys when its memory is full; null if it is not known to delete any.</summary>
     public string? EvictionPolicy { get; }
 
+    /// <summary>Whether the primary reports that it has no append-only file.</summary>
+    public bool LacksAppendOnlyFile { get; }
+
+    /// <summary>The reason why the library cannot work with the primary; null if it can.</summary>
+    public string? UnsupportedReason { get; init; }
+
     /// <summary>The files that the primary failed to write at the last attempt: <c>aof</c>, <c>aof_rewrite</c> or <c>rdb</c>.</summary>
     public IReadOnlyList<string> FailedWrites { get; }
 
@@ -86,7 +93,8 @@ internal sealed record ServerReading
     /// <summary>The time at which this process last noticed rejected connections; null if it never has.</summary>
     public DateTimeOffset? LastRejection { get; }
 
-    private string? RunId { get; }
+    /// <summary>The ID of the server process; null if the server does not report it.</summary>
+    public string? RunId { get; }
 
     private long Evicted { get; }
 

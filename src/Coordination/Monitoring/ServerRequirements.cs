@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Prevents the host from starting if the library cannot work with the servers, or if they do not support the configured level of
-/// durability. If Redis is unavailable, the host starts anyway.
+/// durability. If Redis is unavailable, the host starts anyway, and <see cref="ServerMonitor"/> checks the servers later.
 /// </summary>
 internal sealed class ServerRequirements(RedisDeployment deployment, Durability durability, ILogger<ServerRequirements> logger)
     : IHostedService

@@ -36,11 +36,11 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         ArgumentNullException.ThrowIfNull(handler);
         var type = types.Of(typeof(T));
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-        // In a cluster, messages in a sharded channel reach only the nodes of its shard. Other messages reach all nodes.
-        var subscription = type.IsSharded
-            ? new ChannelSubscription<T>(() => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
-                deployment.IsCluster ? () => deployment.SlotMapChanged : null, type, handler, logger)
-            : new ChannelSubscription<T>(() => deployment.Connection, whenMoved: null, type, handler, logger);
+        // Every node receives the messages of a channel that is not sharded. Its subscription follows a slot anyway, because a shard
+        // without slots may leave the cluster.
+        Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.SlotMapChanged : null;
+        var subscription = new ChannelSubscription<T>(
+            () => deployment.PrimaryOf(SlotKeyOf(type)).Connection, whenMoved, type, handler, logger);
         try
         {
             await subscription.BeginAsync().WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken).ConfigureAwait(false);

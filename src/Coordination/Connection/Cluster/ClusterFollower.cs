@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
@@ -83,6 +84,18 @@ internal sealed class ClusterFollower : IAsyncDisposable
 
     /// <summary>Gets a task that completes when a slot moves to another shard.</summary>
     public Task SlotMapChanged => Volatile.Read(ref _slotMapChanged).Task;
+
+    /// <summary>Gets the slots that are moving to another shard key by key.</summary>
+    public IReadOnlyList<int> MovingSlots
+    {
+        get
+        {
+            lock (_lock)
+            {
+                return [.. _watches.Values.Where(w => w.IsAlive).SelectMany(w => w.MovingSlots).Distinct().Order()];
+            }
+        }
+    }
 
     public ClusterReplicas Replicas { get; }
 
@@ -189,6 +202,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Called when a node has sent a report.</summary>
     internal void Apply(ClusterNodeMonitor watch, ClusterView view)
     {
+        if (view.Nodes is [{ Slots.Count: 0 }])
+        {
+            // The node has left the cluster, or has not joined it yet. Its own reports must not keep it from being forgotten.
+            return;
+        }
         Replicas.Apply(view);
         List<ClusterNodeMonitor> gone;
         lock (_lock)
@@ -347,11 +365,16 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 && (shard.Connected.IsCompleted || before[slot] is null) ? shard : before[slot];
         }
         Volatile.Write(ref _shardOfSlot, after);
+        List<ClusterShard> serving = [.. _found.Where(s => Array.IndexOf(after, s) >= 0)];
+        foreach (var emptied in _shards.Except(serving))
+        {
+            _ = Background.Run(() => CloseIfEmptyAsync(emptied));
+        }
+        Volatile.Write(ref _shards, serving);
         if (!before.SequenceEqual(after))
         {
             Interlocked.Exchange(ref _slotMapChanged, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
         }
-        Volatile.Write(ref _shards, [.. _found.Where(s => Array.IndexOf(after, s) >= 0)]);
         if (_shards.Count > 0 && _shards.All(s => s.Connected.IsCompleted))
         {
             if (_topologyReady.TrySetResult())
@@ -359,6 +382,28 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 FailoverMetrics.Begin();
             }
         }
+    }
+
+    /// <summary>
+    /// Closes the connections to a shard that has lost its last slot, after its commands have had time to finish. If its nodes get slots
+    /// later, they become a new shard.
+    /// </summary>
+    private async Task CloseIfEmptyAsync(ClusterShard shard)
+    {
+        await Task.Delay(s_forgotten, Clock).ConfigureAwait(false);
+        lock (_lock)
+        {
+            if (_isStopped || _shards.Contains(shard))
+            {
+                return;
+            }
+            foreach (var node in _shardOfNode.Where(n => n.Value == shard).ToList())
+            {
+                _shardOfNode.Remove(node.Key);
+            }
+        }
+        await shard.DisposeAsync().ConfigureAwait(false);
+        shard.Route.CloseDedicated();
     }
 
     private void OnShardConnected()

@@ -34,6 +34,9 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
     public bool IsAlive => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alive;
 
+    /// <summary>Gets the slots that the node was sending to another node at its last report.</summary>
+    public IReadOnlyList<int> MovingSlots { get; private set; } = [];
+
     public bool HasAnswered => Volatile.Read(ref _answeredAt) != 0;
 
     /// <summary>Returns true if this error differs from the previous one. Callers use this to log each error only once.</summary>
@@ -57,7 +60,9 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
             {
                 var view = await ClusterView.ReadAsync(_link, stopping).ConfigureAwait(false);
                 Volatile.Write(ref _answeredAt, _cluster.Clock.GetTimestamp());
-                (_isAnswering, _told) = (true, null);
+                _isAnswering = true;
+                _told = null;
+                MovingSlots = view.Self.MovingSlots;
                 _cluster.Apply(this, view);
             }
             catch (Exception) when (stopping.IsCancellationRequested)

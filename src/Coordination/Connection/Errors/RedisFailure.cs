@@ -100,6 +100,11 @@ public static class RedisFailure
         _ => false,
     };
 
+    /// <summary>Returns true if a cluster node refused a command because its slot is moving or has just moved.</summary>
+    internal static bool IsSlotMoving(Exception exception)
+        => exception is not (RedisUnavailableException or RedisServerException { Kind: RedisErrorKind.ClusterDown })
+            && IsOnOtherNode(exception);
+
     /// <summary>Returns true if the user name or the password is wrong or missing.</summary>
     internal static bool IsAuthenticationFailure(Exception exception)
         => exception is RedisServerException { Kind: RedisErrorKind.WrongPass or RedisErrorKind.NoAuth }

@@ -22,6 +22,11 @@ public sealed class RedisUnavailableException : CoordinationException
             {
                 return $"The server rejected the user name or the password. {cause.Message}";
             }
+            if (RedisFailure.IsSlotMoving(cause))
+            {
+                // The client's own message would blame the network.
+                return "Its slot is moving to another shard. Try again after the move; see docs/cluster.md.";
+            }
         }
         return exception?.Message;
     }

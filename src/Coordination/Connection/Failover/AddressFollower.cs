@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 using StackExchange.Redis.Configuration;
@@ -19,10 +20,15 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger, TimeProvider clock) : DelegatingTunnel(inner)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_addressInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
 
     private readonly HashSet<Socket> _sockets = [];
     private TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    // The sockets that may lead to the server of the last address check: those that were open then, and those that were opened before any
+    // of them closed. Guarded by _sockets.
+    private List<Socket> _earlierSockets = [];
 
     // A client may connect to a replica on purpose. It stays there until it has seen a primary, or one of its commands has failed.
     private volatile bool _needsPrimary;
@@ -68,14 +74,55 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
         }
     }
 
+    /// <summary>
+    /// Regularly opens a new connection, to check whether the address now leads to a promoted replica. A former primary that is still
+    /// writable looks healthy to the connections that have stayed on it.
+    /// </summary>
+    public Task WatchAddressAsync(ConfigurationOptions options, CancellationToken stopping)
+    {
+        string? knownId = null;
+        return Loop.EveryAsync(s_addressInterval, clock, CheckAsync,
+            e => logger.LogDebug(e, "Could not check which server the address leads to."), stopping, startNow: true);
+
+        async Task CheckAsync()
+        {
+            var link = new NodeLink(options.EndPoints[0], reachedAt: null, options, silence);
+            ReplicationInfo server;
+            await using (link.ConfigureAwait(false))
+            {
+                server = await ReplicationInfo.ReadAsync(link, stopping).ConfigureAwait(false);
+            }
+            var isPromoted = server.Id != knownId && server.SecondId == knownId;
+            knownId = server.Id;
+            bool haveSomeStayed;
+            lock (_sockets)
+            {
+                haveSomeStayed = !_earlierSockets.TrueForAll(IsClosed);
+                _earlierSockets = [.. _sockets.Where(socket => !IsClosed(socket))];
+            }
+            // After most failovers, all connections have already been replaced, and a second interruption is not needed.
+            if (isPromoted && haveSomeStayed)
+            {
+                logger.LogWarning("The address of Redis now leads to a promoted replica. Connecting again.");
+                ResetAll();
+            }
+        }
+    }
+
     protected override void OnConnected(Socket socket)
     {
         lock (_sockets)
         {
-            _sockets.RemoveWhere(known => known.SafeHandle.IsClosed);
+            _sockets.RemoveWhere(IsClosed);
             _sockets.Add(socket);
+            if (!_earlierSockets.Exists(IsClosed))
+            {
+                _earlierSockets.Add(socket);
+            }
         }
     }
+
+    private static bool IsClosed(Socket socket) => socket.SafeHandle.IsClosed;
 
     private async Task<string?> FindProblemAsync(IConnectionMultiplexer connection, CancellationToken stopping)
     {

@@ -42,6 +42,9 @@ internal sealed record ClusterNodeState(
     /// <summary>Gets a value indicating whether the reporting node is connected to this node.</summary>
     public bool IsConnected { get; init; }
 
+    /// <summary>Gets the slots that the node is sending to another node key by key. Only the node itself reports them.</summary>
+    public IReadOnlyList<int> MovingSlots { get; init; } = [];
+
     public bool IsSelf => Has("myself");
 
     public bool IsPrimary => Has("master");
@@ -86,7 +89,10 @@ internal sealed record ClusterNodeState(
         }
         return new(words[0], node is IPEndPoint { Port: 0 } or DnsEndPoint { Port: 0 } ? null : node, flags,
             words[3] == "-" ? null : words[3], epoch, [.. words.Skip(8).Where(w => w[0] != '[').Select(Range)])
-        { IsConnected = words[7] == "connected" };
+        {
+            IsConnected = words[7] == "connected",
+            MovingSlots = [.. words.Skip(8).Where(w => w.Contains("->-", StringComparison.Ordinal)).Select(w => Slot(w[1..].Split('-')[0]))],
+        };
     }
 
     private static (int First, int Last) Range(string text)

@@ -34,14 +34,15 @@ internal sealed class WakeUps(GroupContext group)
     private async Task ListenAsync(CancellationToken stopping)
     {
         await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-        var connection = group.Primary.Connection;
+        var primary = group.Primary;
+        var connection = primary.Connection;
         using var watch = new SubscriptionWatch(connection, WakeAll, group.Logger);
         try
         {
             await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage).WaitAsync(stopping).ConfigureAwait(false);
             group.Clear(Work);
             WakeAll();
-            await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
+            await group.Deployment.WaitUntilMovedAsync(group.Stream, primary, stopping).ConfigureAwait(false);
         }
         finally
         {
