@@ -27,7 +27,7 @@ public sealed class ClusterScalingTests
         // The shard that leaves is the one with the subscription, so that the subscription must move.
         var removed = await SubscribedNodeAsync(cluster);
         var slots = cluster.Topology.SlotsOf(removed);
-        var lockName = $"held:{{{Tags.Of(cluster, removed)}}}";
+        var lockName = $"held:{Tags.Of(cluster, removed)}";
         var held = await one.Leases.AcquireAsync(lockName, s_lock);
         var waiting = other.Leases.AcquireAsync(lockName, s_lock);
         var waiterChannel = await WaiterChannelAsync(cluster, removed, lockName);
