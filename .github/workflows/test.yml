@@ -33,14 +33,14 @@ jobs:
   compose:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
       # The runner has Docker and can pull the official images. Only root can read the secrets of a deployment.
-      - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter ComposeTests
+      - run: sudo --preserve-env env "PATH=$PATH" COMPOSE_TESTS=1 ./test --filter Long.Deployment
 
   # Only checks that each suite still runs. The figures of a shared runner mean little.
   benchmarks:

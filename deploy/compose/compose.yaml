@@ -5,37 +5,6 @@ x-logging: &logging
   driver: json-file
   options: {max-size: 10m, max-file: "5"}
 
-x-redis: &redis
-  image: docker.io/library/redis:${REDIS_VERSION:-8.0}
-  restart: unless-stopped
-  logging: *logging
-  security_opt: [no-new-privileges]
-  stop_grace_period: 30s
-  depends_on:
-    secrets: {condition: service_completed_successfully}
-  healthcheck:
-    test: [CMD, sh, /shop/node, healthy]
-    interval: 2s
-    timeout: 5s
-    # Loading a lot of data takes a while.
-    start_period: 10m
-
-x-server: &server
-  <<: *redis
-  command: [sh, /shop/node, server]
-  mem_limit: ${REDIS_MEMORY:-1g}
-
-x-sentinel: &sentinel
-  <<: *redis
-  command: [sh, /shop/node, sentinel]
-  mem_limit: 64m
-
-x-node: &node
-  SERVERS: ${SUBNET:-172.16.55}.11 ${SUBNET:-172.16.55}.12 ${SUBNET:-172.16.55}.13
-  SENTINELS: ${SUBNET:-172.16.55}.21 ${SUBNET:-172.16.55}.22 ${SUBNET:-172.16.55}.23
-  MAXMEMORY: ${REDIS_MAXMEMORY:-512mb}
-  PORT: 6379
-
 x-service: &service
   # Anyone could publish an image with the default name on Docker Hub.
   pull_policy: ${PULL_POLICY:-never}
@@ -83,9 +52,12 @@ services:
   # Creates the passwords before everything else starts.
   secrets:
     image: docker.io/library/redis:${REDIS_VERSION:-8.0}
-    command: [sh, /shop/node, secrets]
+    command: [sh, /shop/secrets]
     logging: *logging
-    environment: *node
+    network_mode: none
+    environment:
+      REDIS: redis:6379
+      REDIS_CONNECTION: ${REDIS_CONNECTION:-}
     volumes: [./redis:/shop:ro, ./secrets:/secrets, ./mail:/mail]
 
   # `./shop` loads each backup into this container before it relies on the backup.
@@ -98,45 +70,28 @@ services:
     logging: {driver: none}
     volumes: [./redis:/shop:ro]
 
-  # Sentinel needs fixed addresses, because the name of a container does not resolve while the container is stopped.
-  redis-1:
-    <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.11"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.11"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-1:/data]
-  redis-2:
-    <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.12"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.12"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-2:/data]
-  redis-3:
-    <<: *server
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.13"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.13"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-3:/data]
-  # An additional replica, which starts only with the profile 'replica'.
-  redis-4:
-    <<: *server
-    profiles: [replica]
-    environment: {<<: *node, ADDRESS: "${SUBNET:-172.16.55}.14"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.14"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis-4:/data]
-
-  sentinel-1:
-    <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.21"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.21"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-1:/data]
-  sentinel-2:
-    <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.22"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.22"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-2:/data]
-  sentinel-3:
-    <<: *sentinel
-    environment: {<<: *node, PORT: 26379, ADDRESS: "${SUBNET:-172.16.55}.23"}
-    networks: {redis: {ipv4_address: "${SUBNET:-172.16.55}.23"}}
-    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, sentinel-3:/data]
+  redis:
+    extends: {file: redis/scale.yaml, service: "redis${REDIS_CONNECTION:+-elsewhere}"}
+    image: docker.io/library/redis:${REDIS_VERSION:-8.0}
+    command: [sh, /shop/node, server]
+    restart: unless-stopped
+    logging: *logging
+    security_opt: [no-new-privileges]
+    mem_limit: ${REDIS_MEMORY:-1g}
+    stop_grace_period: 30s
+    depends_on:
+      secrets: {condition: service_completed_successfully}
+    healthcheck:
+      test: [CMD, sh, /shop/node, healthy]
+      interval: 2s
+      timeout: 5s
+      # Loading a lot of data takes a while.
+      start_period: 10m
+    environment:
+      PORT: 6379
+      MAXMEMORY: ${REDIS_MAXMEMORY:-512mb}
+    networks: [redis]
+    volumes: [./redis:/shop:ro, ./secrets/redis:/secrets/redis:ro, redis:/data]
 
   inventory-1: &inventory
     <<: *service
@@ -204,15 +159,8 @@ services:
 networks:
   web:
   redis:
-    ipam: {config: [{subnet: "${SUBNET:-172.16.55}.0/24"}]}
 
 volumes:
-  redis-1:
-  redis-2:
-  redis-3:
-  redis-4:
-  sentinel-1:
-  sentinel-2:
-  sentinel-3:
+  redis:
   caddy:
   prometheus:

@@ -34,3 +34,17 @@ tests:
           - {labels: '{alertname="StreamLag"}', value: 3}
           - {labels: '{alertname="StreamDeadLetters"}', value: 1}
           - {labels: '{alertname="ShopServiceMissing"}', value: 1}
+
+  # Only a primary that has Sentinels, or had replicas, needs a replica.
+  - interval: 1m
+    input_series:
+      - {series: 'redis_replicas{redis_deployment="single"}', values: 0x10}
+      - {series: 'redis_replicas{redis_deployment="managed"}', values: 1 0x9}
+      - {series: 'redis_replicas{redis_deployment="sentinels"}', values: 0x10}
+      - {series: 'redis_sentinel_quorum{redis_deployment="sentinels"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (redis_deployment) (ALERTS{alertname="RedisNoFailover", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{redis_deployment="managed"}', value: 1}
+          - {labels: '{redis_deployment="sentinels"}', value: 1}

@@ -10,10 +10,13 @@ groups:
           summary: No service can reach a Redis primary.
           runbook: docs/runbooks.md#no-primary
 
+      # A single server has neither Sentinels nor replicas, and does not raise this alert.
       - alert: RedisNoFailover
         expr: >
           max without (job, instance) (redis_sentinel_quorum) == 0
-          or max without (job, instance) (redis_replicas) == 0
+          or (max without (job, instance) (redis_replicas) == 0
+            and (max without (job, instance) (redis_sentinel_quorum)
+              or max without (job, instance) (max_over_time(redis_replicas[1d])) > 0))
         for: 1m
         labels: {severity: critical}
         annotations:

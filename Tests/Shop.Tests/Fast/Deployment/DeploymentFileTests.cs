@@ -9,11 +9,11 @@ namespace AspireRedis.Shop.Tests.Fast.Deployment;
 public sealed partial class DeploymentFileTests
 {
     [Theory]
-    [InlineData(RedisRole.Primary, "servers.acl")]
-    [InlineData(RedisRole.Sentinel, "sentinels.acl")]
-    public async Task Redis_has_the_same_users_and_settings_as_in_development(RedisRole role, string users)
+    [InlineData(RedisRole.Primary, "servers.acl", "server.conf")]
+    [InlineData(RedisRole.Sentinel, "sentinels.acl", "sentinel.conf")]
+    public async Task Redis_has_the_same_users_and_settings_as_in_development(RedisRole role, string users, string settings)
     {
-        var topology = RedisTopology.Create(new RedisTopologyOptions { Persistence = RedisPersistence.AofEverySecond }.ForShop());
+        var topology = RedisTopology.Create(new RedisTopologyOptions { Persistence = RedisPersistence.AofAlways }.ForShop());
         var lines = topology.ConfigurationText(topology.Nodes.First(n => n.Role == role), "/data")
             .Split('\n', StringSplitOptions.RemoveEmptyEntries);
         // user NAME on #HASH RULES
@@ -27,8 +27,8 @@ public sealed partial class DeploymentFileTests
         var file = await File.ReadAllLinesAsync(path);
         Assert.Equal(["default ~* &* +@all", .. rules], file);
 
-        var script = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "redis", "node"));
-        Assert.Empty(lines.Where(l => !OwnSetting().IsMatch(l)).Except(script));
+        var deployed = await File.ReadAllLinesAsync(Path.Combine(ComposeShop.Source, "redis", settings));
+        Assert.Empty(lines.Where(l => !OwnSetting().IsMatch(l)).Except(deployed));
     }
 
     [Fact]
@@ -51,7 +51,7 @@ public sealed partial class DeploymentFileTests
             $"## {rule.Split("runbook: docs/runbooks.md#")[1].Split('\n')[0].Replace('-', ' ')}", runbooks, StringComparer.OrdinalIgnoreCase));
     }
 
-    /// <summary>Matches settings that differ between nodes or deployments: addresses, passwords and the memory limit.</summary>
-    [GeneratedRegex(@"^(user|bind|port|requirepass|masterauth|maxmemory) |127\.0\.0\.1|announce-port|-pass ")]
+    /// <summary>Matches settings that differ between nodes or deployments: addresses, credentials, snapshots and the memory limit.</summary>
+    [GeneratedRegex(@"^(user|bind|port|requirepass|masterauth|maxmemory|save) |127\.0\.0\.1|announce-port|-(user|pass) ")]
     private static partial Regex OwnSetting();
 }

@@ -5,7 +5,7 @@ namespace AspireRedis.Shop.Tests.Support;
 internal sealed class ComposeFactAttribute : FactAttribute
 {
     public ComposeFactAttribute() => Skip = Environment.GetEnvironmentVariable("COMPOSE_TESTS") == "1" ? null
-        : "This test needs Docker Compose. Run it with 'eng/container-engine --shop ./test --filter ComposeTests'.";
+        : "This test needs Docker Compose. Run it with 'eng/container-engine --shop ./test --filter Long.Deployment'.";
 }
 
 /// <inheritdoc cref="ComposeFactAttribute"/>

@@ -9,44 +9,35 @@ using AspireRedis.Topology;
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>Runs a copy of <c>deploy/compose</c>, and operates it with the commands of its README.</summary>
+/// <remarks>Each host is a folder on a loop device. Scripts start on the first host, and can use the functions in <c>hosts.sh</c>.</remarks>
 internal sealed class ComposeShop : IAsyncDisposable
 {
-    public const string Servers = "redis-1 redis-2 redis-3";
-    public const string Sentinels = "sentinel-1 sentinel-2 sentinel-3";
     public static readonly string Source = Path.Combine(Repository.Root, "deploy", "compose");
     public static readonly TimeSpan Bound = TimeSpan.FromMinutes(3);
 
-    // Each "host" is a folder beside this deployment, and the tests already run as root.
-    private const string Prelude = """
-        set -eo pipefail
-        curl() { command curl --insecure --silent --show-error --fail-with-body "$@"; }
-        sudo() { "$@"; }
-        ssh() { (mkdir -p "$ROOT/$1" && cd "$ROOT/$1" && shift && env -u COMPOSE_PROJECT_NAME "$@"); }
-        export -f ssh
-        export RSYNC_RSH="bash -c 'ssh \"\$@\"' -" NoBuild=true
-        cli() { docker compose exec -T "$1" sh /shop/node cli "${@:2}"; }
-        lose() { docker compose rm --force --stop "$1" && docker volume rm "$COMPOSE_PROJECT_NAME"_"$1"; }
-        auth="Authorization: Bearer $(cat secrets/operator-key 2>/dev/null || true)"
-        """;
-
+    private static readonly string s_functions = Path.Combine(Repository.Root, "Tests", "Shop.Tests", "Support", "Deployment", "hosts.sh");
+    private static readonly Lock s_lock = new();
     private static Task? s_images;
 
     private readonly TemporaryDirectory _root = new();
     // /dev/shm is on another disk than Docker's data.
     private readonly DirectoryInfo _backups = Directory.CreateDirectory($"/dev/shm/backups-{Guid.NewGuid():N}");
-    private readonly HttpClient _http;
     private readonly ConcurrentQueue<Uri> _orders = [];
-
-    public ComposeShop() => _http = new(new HttpClientHandler
+    private readonly HttpClient _http = new(new HttpClientHandler
     {
         // The proxy has a certificate of its own for localhost.
         ServerCertificateCustomValidationCallback = HttpClientHandler.DangerousAcceptAnyServerCertificateValidator,
     })
-    { BaseAddress = new Uri($"https://localhost:{Port}"), Timeout = TimeSpan.FromSeconds(10) };
+    { Timeout = TimeSpan.FromSeconds(30) };
+
+    private Uri? _inventory;
 
     public int Port { get; } = PortAllocator.Next();
 
     public int Orders => _orders.Count;
+
+    // The first three parts of the addresses of three hosts.
+    private string Network => $"127.{Port / 256}.{Port % 256}";
 
     /// <summary>
     /// Returns the code block of the README or the runbooks that contains the text, or else the first command in the table row for this
@@ -61,10 +52,9 @@ internal sealed class ComposeShop : IAsyncDisposable
 
     /// <summary>Copies the files, and fills in <c>.env</c>.</summary>
     public Task InstallAsync(string settings) => RunAsync($"""
-        for n in $(seq 100 250); do grep -qF 172.16.$n.1 /proc/net/fib_trie || break; done
         cp -r '{Source}/.' . && cp .env.example .env && cat >>.env <<END
+        COMPOSE_PROJECT_NAME=$NAME-1
         DOMAIN=localhost
-        SUBNET=172.16.$n
         HTTP_PORT={PortAllocator.Next()}
         HTTPS_PORT={Port}
         BACKUP_DIR={_backups.FullName}
@@ -72,15 +62,26 @@ internal sealed class ComposeShop : IAsyncDisposable
         END
         """);
 
-    /// <summary>Starts the shop, and places ten orders.</summary>
+    /// <summary>Starts the shop on one machine, and places ten orders.</summary>
     public async Task StartAsync(string settings = "")
     {
-        await (s_images ??= RunAsync($"cd '{Repository.Root}'\n{Readme("dotnet publish")}"));
-        await InstallAsync(settings);
-        await RunAsync("docker compose up -d");
-        await ReadOperatorKeyAsync();
-        await Eventually.HoldsAsync(() => _http.PutProductAsync("chair", 100_000), "the shop is available", Bound);
-        await OrderAsync(10);
+        _http.BaseAddress = new Uri($"https://localhost:{Port}");
+        await PrepareAsync(settings);
+        await RunAsync("start_one_machine");
+        await OpenAsync();
+    }
+
+    /// <summary>Starts Redis on three hosts and the services on the first one, and places ten orders.</summary>
+    public async Task StartHostsAsync(string version = "8.0")
+    {
+        _http.BaseAddress = new Uri($"http://{Network}.1:8080");
+        _inventory = new Uri($"http://{Network}.1:8081");
+        var settings = Readme("COMPOSE_FILE").Replace("10.0.0", Network, StringComparison.Ordinal);
+        await PrepareAsync($"{settings}\nREDIS_VERSION={version}");
+        await RunAsync("start_three_hosts");
+        await UntilAsync("is_whole");
+        await RunAsync($"ask 1 info server | grep -F redis_version:{version}");
+        await OpenAsync();
     }
 
     public async Task ReadOperatorKeyAsync()
@@ -89,15 +90,16 @@ internal sealed class ComposeShop : IAsyncDisposable
     /// <summary>Runs a Bash script in the deployment's folder, and returns its output. The test fails if the script does.</summary>
     public async Task<string> RunAsync(string script)
     {
-        using var process = Process.Start(new ProcessStartInfo("timeout", ["8m", "bash", "-c", $"{Prelude}\n{script}"])
+        var start = new ProcessStartInfo("timeout", ["8m", "bash", "-c", $". '{s_functions}'\n{script}"])
         {
-            WorkingDirectory = Directory.CreateDirectory(Path.Combine(_root.Path, "shop")).FullName,
-            Environment = { ["ROOT"] = _root.Path, ["COMPOSE_PROJECT_NAME"] = $"test{Port}", ["PORT"] = $"{Port}" },
-            RedirectStandardOutput = true, RedirectStandardError = true,
-        })!;
+            Environment = { ["ROOT"] = _root.Path, ["NAME"] = $"test{Port}", ["PORT"] = $"{Port}", ["NETWORK"] = Network },
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        using var process = Process.Start(start)!;
         var output = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
         await process.WaitForExitAsync();
-        Assert.True(process.ExitCode == 0, $"Exit code {process.ExitCode}: {script}\n{output[0]}{output[1]}");
+        Assert.True(process.ExitCode == 0, $"Exit code {process.ExitCode} in test{Port}: {script}\n{output[0]}{output[1]}");
         return output[0].Trim();
     }
 
@@ -105,34 +107,38 @@ internal sealed class ComposeShop : IAsyncDisposable
     public Task<string> FollowReadmeAsync(string text)
         => RunAsync($"DOMAIN=localhost:{Port}\n{Readme(text).Replace("DOMAIN=shop.example.org", "", StringComparison.Ordinal)}");
 
-    /// <summary>Repeats a script until it succeeds.</summary>
-    public Task UntilAsync(string script) => Eventually.HoldsAsync(() => RunAsync(script), script, Bound);
-
-    /// <summary>Returns the name of the server that is the primary for most Sentinels.</summary>
-    public async Task<string> PrimaryAsync() => "redis-" + (await RunAsync(
-        $"for name in {Sentinels}; do cli $name sentinel get-master-addr-by-name shop | sed -n 1p; done | sort | sed -n 2p"))[^1];
+    /// <summary>Repeats a command until it succeeds.</summary>
+    public Task UntilAsync(string command) => RunAsync($"condition() {{\n{command}\n}}\neventually condition");
 
     public async Task OrderAsync(int count)
     {
         var wanted = Orders + count;
-        await Eventually.TrueAsync(async () => await TryOrderAsync() && Orders >= wanted, "the shop accepts orders", Bound);
+        await Eventually.TrueAsync(async () => await TryOrderAsync() && Orders >= wanted, $"test{Port} accepts orders", Bound);
     }
 
-    /// <summary>Places about five orders a second until the work ends.</summary>
-    public async Task OrderDuringAsync(Task work)
+    /// <summary>Lets each customer place about five orders a second until the work ends.</summary>
+    public async Task<OrderLoad> OrderDuringAsync(Task work, int customers = 1)
     {
-        while (!work.IsCompleted)
+        var results = new ConcurrentQueue<(bool Accepted, TimeSpan Duration)>();
+        await Task.WhenAll(Enumerable.Range(0, customers).Select(async _ =>
         {
-            await Task.WhenAll(TryOrderAsync(), Task.Delay(200));
-        }
+            while (!work.IsCompleted)
+            {
+                var pause = Task.Delay(200);
+                var watch = Stopwatch.StartNew();
+                var accepted = await TryOrderAsync();
+                results.Enqueue((accepted, watch.Elapsed));
+                await pause;
+            }
+        }));
         await work;
+        return new OrderLoad(results.Count(r => r.Accepted), results.Count(r => !r.Accepted), results.Max(r => r.Duration));
     }
 
     /// <summary>Waits until the shop accepts orders, and checks that it still has each order that it has ever acknowledged.</summary>
     public async Task AssertNoOrderIsLostAsync()
     {
-        await UntilAsync($"for name in {Servers}; do docker compose exec -T $name sh /shop/node healthy; done");
-        await Eventually.HoldsAsync(() => _http.PutProductAsync("chair", 100_000), "the shop accepts writes", Bound);
+        await OrderAsync(1);
         var lost = 0;
         foreach (var order in _orders)
         {
@@ -141,36 +147,45 @@ internal sealed class ComposeShop : IAsyncDisposable
                 using var response = await _http.GetAsync(order);
                 Assert.True(response.StatusCode is HttpStatusCode.OK or HttpStatusCode.NotFound, $"{response.StatusCode}");
                 lost += response.IsSuccessStatusCode ? 0 : 1;
-            }, "the shop answers");
+            }, "the shop answers", Bound);
         }
-        Assert.True(lost == 0, $"{lost} of {Orders} orders are lost.");
+        Assert.True(lost == 0, $"test{Port} has lost {lost} of {Orders} orders.");
     }
 
+    /// <summary>Kills the primary of three hosts, and checks that the shop continues with all orders.</summary>
     public async Task AssertFailoverWorksAsync()
     {
-        await AssertNoOrderIsLostAsync();
-        var primary = await PrimaryAsync();
-        await RunAsync($"docker compose kill {primary}");
+        await UntilAsync("is_whole");
+        await RunAsync("docker kill $(redis $(primary))");
         await OrderAsync(3);
-        await RunAsync($"docker compose start {primary}");
         await AssertNoOrderIsLostAsync();
     }
 
     /// <summary>Removes the deployment. If <c>COMPOSE_TEST_LOGS</c> names a folder, the logs are saved there first.</summary>
     public async ValueTask DisposeAsync()
     {
-        await RunAsync("""
-            [ -e secrets ] || exit 0
-            docker compose logs --timestamps --no-color >"${COMPOSE_TEST_LOGS:-$ROOT}/$COMPOSE_PROJECT_NAME.log"
-            mine=--filter=name=^$COMPOSE_PROJECT_NAME
-            docker ps --all --quiet $mine | xargs -r docker rm --force --volumes
-            docker volume ls --quiet $mine | xargs -r docker volume rm
-            # Docker 20 can miscount the endpoints of a network, and then keeps it. The next test takes another subnet.
-            docker network ls --quiet $mine | xargs -r docker network rm || true
-            """);
+        await RunAsync("remove_everything");
         _http.Dispose();
         _backups.Delete(recursive: true);
         _root.Dispose();
+    }
+
+    private async Task PrepareAsync(string settings)
+    {
+        lock (s_lock)
+        {
+            s_images ??= RunAsync($"cd '{Repository.Root}'\n{Readme("dotnet publish")}");
+        }
+        await s_images;
+        await RunAsync("add_disk 1");
+        await InstallAsync(settings);
+    }
+
+    private async Task OpenAsync()
+    {
+        await ReadOperatorKeyAsync();
+        await Eventually.HoldsAsync(() => _http.PutProductAsync("chair", 100_000, inventory: _inventory), "the shop is available", Bound);
+        await OrderAsync(10);
     }
 
     private async Task<bool> TryOrderAsync()
@@ -188,3 +203,6 @@ internal sealed class ComposeShop : IAsyncDisposable
         }
     }
 }
+
+/// <summary>The results of the orders that were placed during some work.</summary>
+internal sealed record OrderLoad(int Accepted, int Failed, TimeSpan Slowest);
