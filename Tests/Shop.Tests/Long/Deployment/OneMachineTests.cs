@@ -9,6 +9,7 @@ namespace AspireRedis.Shop.Tests.Long.Deployment;
 
 /// <summary>Operates <c>deploy/compose</c> as its README describes, and makes the mistakes that an operator could make.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xUnit calls DisposeAsync.")]
+[Collection(OneAtATime)]
 public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private readonly ComposeShop _shop = new();
@@ -221,6 +222,8 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
         await _shop.StartAsync($"COMPOSE_PROFILES=alerts\nPROMETHEUS_PORT={port}\nREDIS_MAXMEMORY=100mb");
         await _shop.RunAsync("! curl https://localhost:$PORT/metrics");
         await _shop.RunAsync("docker compose exec -T prometheus promtool test rules /shop/alerts.test.yaml");
+        // With the real delays, this test would take five minutes.
+        await _shop.RunAsync("sed -i -E 's/(for|_interval): .*/\\1: 3s/' prometheus/*.yaml && docker compose restart prometheus");
         await FiringAsync("RedisBackupOld");
         await _shop.RunAsync("./shop backup && docker compose kill proxy");
         await FiringAsync("ShopServiceMissing");

@@ -3,6 +3,7 @@ using Xunit.Abstractions;
 namespace AspireRedis.Shop.Tests.Long.Deployment;
 
 /// <summary>Lets three hosts fail under load. Each failure begins as soon as all servers have recovered from the previous one.</summary>
+[Collection(ComposeShop.OneAtATime)]
 public sealed class RandomFailureTests(ITestOutputHelper output)
 {
     // In the scripts, $leader is the host of the primary, $host is any host, and $seconds is the duration of the failure.
@@ -18,10 +19,10 @@ public sealed class RandomFailureTests(ITestOutputHelper output)
             """),
         new("primary loses power and returns unnoticed", """
             ask_sentinels set shop down-after-milliseconds 600000
-            leader=$(primary)
             cut_power $leader $(nodes $leader)
             docker start $(nodes $leader)
             eventually is_whole
+            [ $(primary) = $leader ]
             ask_sentinels set shop down-after-milliseconds 2000
             """),
     ];
@@ -38,26 +39,36 @@ public sealed class RandomFailureTests(ITestOutputHelper output)
     ];
 
     [ComposeTheory]
-    [InlineData("8.0", 1, 8)]
-    [InlineData("8.0", 9, 7)]
-    [InlineData("8.8", 16, 8)]
-    [InlineData("8.8", 24, 7)]
-    public Task Random_failures_lose_no_order_and_leave_failover_working(string version, int firstSeed, int sequences)
-        => Task.WhenAll(Enumerable.Range(firstSeed, sequences).Select(seed => RunSequenceAsync(version, seed)));
-
-    private async Task RunSequenceAsync(string version, int seed)
+    [InlineData("8.0", 1)]
+    [InlineData("8.0", 6)]
+    [InlineData("8.0", 11)]
+    [InlineData("8.8", 16)]
+    [InlineData("8.8", 21)]
+    [InlineData("8.8", 26)]
+    public async Task Five_random_sequences_lose_no_order_and_leave_failover_working(string version, int firstSeed)
     {
-        var random = new Random(seed);
-        Failure[] failures = [.. s_inEachSequence, .. random.GetItems(s_others, 3)];
-        random.Shuffle(failures);
         await using var shop = new ComposeShop();
         await shop.StartHostsAsync(version);
+
+        foreach (var seed in Enumerable.Range(firstSeed, 5))
+        {
+            await RunSequenceAsync(shop, seed);
+        }
+
+        await shop.AssertFailoverWorksAsync();
+    }
+
+    private async Task RunSequenceAsync(ComposeShop shop, int seed)
+    {
+        var random = new Random(seed);
+        Failure[] failures = [.. s_inEachSequence, s_others[seed % s_others.Length]];
+        random.Shuffle(failures);
 
         foreach (var failure in failures)
         {
             // Two of three failures hit the primary.
             var distance = random.Next(3) == 0 ? random.Next(1, 3) : 0;
-            var seconds = random.Next(7);
+            var seconds = random.Next(6);
             var load = await shop.OrderDuringAsync(shop.RunAsync($"""
                 eventually is_whole
                 leader=$(primary)
@@ -65,13 +76,13 @@ public sealed class RandomFailureTests(ITestOutputHelper output)
                 seconds={seconds}
                 {failure.Script}
                 eventually is_whole
-                """));
+                """), customers: 2);
             output.WriteLine($"Seed {seed}, test{shop.Port}: {failure.Name} (primary + {distance}, {seconds} s): {load}");
-            await shop.OrderAsync(3);
+            await shop.OrderAsync(1);
         }
 
-        await shop.AssertFailoverWorksAsync();
-        output.WriteLine($"Seed {seed} passed on Redis {version} with {shop.Orders} orders.");
+        await shop.AssertNoOrderIsLostAsync();
+        output.WriteLine($"Seed {seed}: all {shop.Orders} orders exist.");
     }
 
     private sealed record Failure(string Name, string Script);

@@ -6,6 +6,7 @@ namespace AspireRedis.Shop.Tests.Long.Deployment;
 
 /// <summary>Tests the three rules of <c>deploy/compose</c> for three hosts, and the commands that differ there.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "xUnit calls DisposeAsync.")]
+[Collection(OneAtATime)]
 public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private readonly ComposeShop _shop = new();

@@ -12,6 +12,9 @@ namespace AspireRedis.Shop.Tests.Support;
 /// <remarks>Each host is a folder on a loop device. Scripts start on the first host, and can use the functions in <c>hosts.sh</c>.</remarks>
 internal sealed class ComposeShop : IAsyncDisposable
 {
+    /// <summary>The collection of all tests that start a deployment. On a small machine, two would slow each other down.</summary>
+    public const string OneAtATime = "Compose";
+
     public static readonly string Source = Path.Combine(Repository.Root, "deploy", "compose");
     public static readonly TimeSpan Bound = TimeSpan.FromMinutes(3);
 
@@ -76,7 +79,8 @@ internal sealed class ComposeShop : IAsyncDisposable
     {
         _http.BaseAddress = new Uri($"http://{Network}.1:8080");
         _inventory = new Uri($"http://{Network}.1:8081");
-        var settings = Readme("COMPOSE_FILE").Replace("10.0.0", Network, StringComparison.Ordinal);
+        var unindented = Readme("COMPOSE_FILE").Replace(" ", "", StringComparison.Ordinal);
+        var settings = unindented.Replace("10.0.0", Network, StringComparison.Ordinal);
         await PrepareAsync($"{settings}\nREDIS_VERSION={version}");
         await RunAsync("start_three_hosts");
         await UntilAsync("is_whole");
@@ -174,7 +178,9 @@ internal sealed class ComposeShop : IAsyncDisposable
     {
         lock (s_lock)
         {
-            s_images ??= RunAsync($"cd '{Repository.Root}'\n{Readme("dotnet publish")}");
+            // The second line would copy the images to a server.
+            var publish = Readme("dotnet publish").Trim().Split('\n')[0];
+            s_images ??= RunAsync($"cd '{Repository.Root}'\n{publish}");
         }
         await s_images;
         await RunAsync("add_disk 1");

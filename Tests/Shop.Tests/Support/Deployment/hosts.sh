@@ -20,7 +20,7 @@ eventually() {
     local deadline=$((SECONDS + ${bound:-180}))
     until "$@" >"$ROOT/attempt-$$" 2>&1; do
         if ((SECONDS > deadline)); then cat "$ROOT/attempt-$$" && return 1; fi
-        sleep 1
+        sleep 0.5
     done
 }
 
@@ -78,7 +78,7 @@ start_one_machine() {
 
 # The proxies would compete for their ports, and nine services need too much time. So only the first host has services.
 start_three_hosts() {
-    # Each health check starts several processes, and many deployments run side by side.
+    # Each health check starts several processes, and here three hosts share one machine.
     cat >test.yaml <<END
 services:
   redis: {volumes: [../redis:/data], healthcheck: {interval: 10s}}
