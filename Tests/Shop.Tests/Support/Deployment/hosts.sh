@@ -70,7 +70,13 @@ lose_data() { docker kill $(nodes "$1") && find "$ROOT/10.0.0.$1"/{redis,sentine
 # Appends to the current append-only file of a host.
 append() { cat >>"$(ls -v "$ROOT/10.0.0.$1"/redis/appendonlydir/*.incr.aof | tail -n 1)"; }
 
+# As in ./test, short-lived services do not spin or instrument their code.
+save_processor_time() {
+    sed -i '/^x-settings:/a\  DOTNET_TieredPGO: 0\n  DOTNET_EnableWriteXorExecute: 0\n  DOTNET_ThreadPool_UnfairSemaphoreSpinLimit: 0' compose.yaml
+}
+
 start_one_machine() {
+    save_processor_time
     echo 'services: {redis: {volumes: [../redis:/data]}}' >compose.override.yaml
     sync -f .
     docker compose up -d
@@ -78,6 +84,7 @@ start_one_machine() {
 
 # The proxies would compete for their ports, and nine services need too much time. So only the first host has services.
 start_three_hosts() {
+    save_processor_time
     # Each health check starts several processes, and here three hosts share one machine.
     cat >test.yaml <<END
 services:
