@@ -9,7 +9,7 @@ using AspireRedis.Topology;
 namespace AspireRedis.Shop.Tests.Support;
 
 /// <summary>Runs a copy of <c>deploy/compose</c>, and operates it with the commands of its README.</summary>
-/// <remarks>Each host is a folder on a loop device. Scripts start on the first host, and can use the functions in <c>hosts.sh</c>.</remarks>
+/// <remarks>Each host is a folder on a loop device. Scripts start on the first host, with the functions in <c>hosts.sh</c>.</remarks>
 internal sealed class ComposeShop : IAsyncDisposable
 {
     /// <summary>The collection of all tests that start a deployment. On a small machine, two would slow each other down.</summary>
@@ -49,7 +49,8 @@ internal sealed class ComposeShop : IAsyncDisposable
     public static string Readme(string text)
     {
         var readme = File.ReadAllText(Path.Combine(Source, "README.md")) + File.ReadAllText(Path.Combine(Source, "../../docs/runbooks.md"));
-        return readme.Split("```").Where((_, index) => index % 2 == 1).FirstOrDefault(block => block.Contains(text, StringComparison.Ordinal))
+        var blocks = readme.Split("```").Where((_, index) => index % 2 == 1);
+        return blocks.FirstOrDefault(block => block.Contains(text, StringComparison.Ordinal))
             ?? Regex.Matches(readme, $@"^\| {text}.*?`((\./|docker |curl ).*?)`", RegexOptions.Multiline).Single().Groups[1].Value;
     }
 

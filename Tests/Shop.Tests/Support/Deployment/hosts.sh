@@ -72,7 +72,9 @@ append() { cat >>"$(ls -v "$ROOT/10.0.0.$1"/redis/appendonlydir/*.incr.aof | tai
 
 # As in ./test, short-lived services do not spin or instrument their code.
 save_processor_time() {
-    sed -i '/^x-settings:/a\  DOTNET_TieredPGO: 0\n  DOTNET_EnableWriteXorExecute: 0\n  DOTNET_ThreadPool_UnfairSemaphoreSpinLimit: 0' compose.yaml
+    for name in TieredPGO EnableWriteXorExecute ThreadPool_UnfairSemaphoreSpinLimit; do
+        sed -i "/^x-settings:/a\\  DOTNET_$name: 0" compose.yaml
+    done
 }
 
 start_one_machine() {
