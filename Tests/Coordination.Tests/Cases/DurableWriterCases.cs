@@ -98,6 +98,8 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
+        // If the server does not know the script, the writer sends its text only after the first WAIT has ended.
+        await writer.EvaluateAsync(s_count, ["{impatient}:script"], [], Durability.Memory, default);
         await FreezeReplicasAsync("impatient");
         using var cancellation = new CancellationTokenSource();
         var sent = writer.EvaluateAsync(s_count, ["impatient"], [], Durability.Replica, cancellation.Token);

@@ -51,7 +51,7 @@ public sealed partial class DeploymentFileTests
             $"## {rule.Split("runbook: docs/runbooks.md#")[1].Split('\n')[0].Replace('-', ' ')}", runbooks, StringComparer.OrdinalIgnoreCase));
     }
 
-    /// <summary>Matches settings that differ between nodes or deployments: addresses, credentials, snapshots and the memory limit.</summary>
+    /// <summary>Matches settings that differ between nodes: addresses, credentials, snapshots and the memory limit.</summary>
     [GeneratedRegex(@"^(user|bind|port|requirepass|masterauth|maxmemory|save) |127\.0\.0\.1|announce-port|-(user|pass) ")]
     private static partial Regex OwnSetting();
 }
