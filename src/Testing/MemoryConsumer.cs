@@ -47,7 +47,11 @@ internal sealed class MemoryConsumer(
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        state.Change(() => (_hasStarted, IsReading) = (true, !stopping.IsCancellationRequested));
+        state.Change(() =>
+        {
+            _hasStarted = true;
+            IsReading = !stopping.IsCancellationRequested;
+        });
         await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var running = state.Change(() =>
         {
@@ -180,7 +184,7 @@ internal sealed class MemoryConsumer(
             using var last = new Delivery(marks, stream.Name, entry.EventName, context, options, logger);
             if (open.GivenUp is not null && await last.TryResumeAsync(_drained.Token).ConfigureAwait(false))
             {
-                open.GivenUp = null;
+                open.Attempts = open.Attempts with { GivenUp = null };
                 open.Marks = last.Marks.Keys;
                 return null;
             }
@@ -195,8 +199,12 @@ internal sealed class MemoryConsumer(
                 IsRepeated = open.IsRepeated || route.IsBatched,
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             };
-            var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
-                : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
+            var handlerAsync = route.HandleAsync;
+            if (open.GivenUp is { } reason)
+            {
+                handlerAsync = (_, token) => route.GiveUpAsync?.Invoke(delivery, reason.Text, token) ?? Task.CompletedTask;
+            }
+
             await CallAsync(handlerAsync, delivery).ConfigureAwait(false);
             open.Marks ??= delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             return null;
@@ -235,7 +243,7 @@ internal sealed class MemoryConsumer(
     }
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery)
-        => options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token);
+        => delivery.CallAsync(handlerAsync, state.Clock, onOverdue: null, _drained.Token);
 
     private EventContext ContextOf(OpenEntry open) => new(StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
     {
@@ -268,32 +276,70 @@ internal sealed class MemoryConsumer(
     {
         if (failure is null)
         {
-            var isRepeated = state.DeliverEventsTwice && !open.WasHandled;
-            open.WasHandled = true;
-            if (isRepeated && state.DuplicateDelay > TimeSpan.Zero && open.GivenUp is null)
-            {
-                open.Release(state.Now + state.DuplicateDelay);
-            }
-            return !isRepeated && (open.GivenUp is null || DeadLetter(open, open.GivenUp.Value.Reason));
+            return IsFinishedAfterSuccess(open);
         }
+
         var age = state.Now - StreamFields.AppendedAt(open.Entry.Id);
         if (failure is StreamDecodeException { IsNewerVersion: true } && age < options.NewerVersionsWait)
         {
             open.Release(state.Now + options.MinIdle);
             return false;
         }
-        var decision = options.Decide(failure, open.Failures, open.Interruptions, _drained.IsCancellationRequested);
+
+        var decision = options.Decide(open.Attempts, failure, _drained.IsCancellationRequested);
         if (decision.BlamesEvent)
         {
-            logger.LogWarning(failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
+            logger.LogWarning(
+                failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
                 options.Group, open.Entry.Id, stream.Name, open.Deliveries);
         }
-        if (decision.Outcome == EntryOutcome.DeadLettered)
+
+        open.Attempts = decision.Attempts;
+        switch (decision.Outcome)
         {
-            return GiveUp(open, failure);
+            case EntryOutcome.DeadLettered:
+                DeadLetter(open);
+                return true;
+
+            case EntryOutcome.GivenUp:
+                // The give-up handler runs next.
+                open.ProvokedFaults = 0;
+                open.WasHandled = false;
+                return false;
+
+            default:
+                ScheduleRetry(open, decision);
+                return false;
         }
-        open.Failures += decision.Outcome == EntryOutcome.Failed ? 1 : 0;
-        open.Interruptions += decision.Outcome == EntryOutcome.Interrupted ? 1 : 0;
+    }
+
+    private bool IsFinishedAfterSuccess(OpenEntry open)
+    {
+        var needsDuplicate = state.DeliverEventsTwice && !open.WasHandled;
+        open.WasHandled = true;
+        if (needsDuplicate)
+        {
+            if (state.DuplicateDelay > TimeSpan.Zero && open.GivenUp is null)
+            {
+                open.Release(state.Now + state.DuplicateDelay);
+            }
+
+            return false;
+        }
+
+        if (open.GivenUp is not null)
+        {
+            DeadLetter(open);
+        }
+
+        return true;
+    }
+
+    private void ScheduleRetry(OpenEntry open, Decision decision)
+    {
+        // No delivery crashes in memory, so only the next one is open.
+        open.Attempts = open.Attempts with { Deliveries = open.Attempts.Ended + 1 };
+
         // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
         open.RetryAt = state.Now + decision.Delay;
         if (open.OrderingKey is { IsValueCreated: false })
@@ -301,32 +347,19 @@ internal sealed class MemoryConsumer(
             // The key could not be determined. The retry tries again.
             open.OrderingKey = null;
         }
-        return false;
     }
 
-    /// <summary>Lets the give-up handler run next. If that handler has failed, moves the entry to the dead letters.</summary>
-    private bool GiveUp(OpenEntry open, Exception failure)
+    private void DeadLetter(OpenEntry open)
     {
-        if (open.GivenUp is { Reason: var reason })
+        var entry = open.Entry;
+        var reason = open.GivenUp!;
+        var letter = new DeadLetter(
+            Stored.NextDeadLetterId(), stream.Name, options.Group, entry.Id, reason.Text, reason.Deliveries, state.Now,
+            StreamFields.ToText(entry.Fields))
         {
-            return DeadLetter(open, DeliveryRules.ReasonFor(reason, failure));
-        }
-        open.GivenUp = (DeliveryRules.ReasonFor(failure, open.Failures + 1), failure, open.Deliveries);
-        open.Failures = 0;
-        open.ProvokedFaults = 0;
-        open.WasHandled = false;
-        return false;
-    }
-
-    private bool DeadLetter(OpenEntry open, string reason)
-    {
-        var (entry, (_, cause, deliveries)) = (open.Entry, open.GivenUp!.Value);
-        var fields = entry.Fields.ToDictionary(field => (string)field.Name!, field => (string)field.Value!);
-        Stored.DeadLetters.Add((new(Stored.NextDeadLetterId(), stream.Name, options.Group, entry.Id, reason, deliveries, state.Now, fields)
-        {
-            StackTrace = cause.ToString(),
-        }, entry));
-        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason);
-        return true;
+            StackTrace = reason.StackTrace,
+        };
+        Stored.DeadLetters.Add((letter, entry));
+        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason.Text);
     }
 }

@@ -35,17 +35,14 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public DateTimeOffset RetryAt { get; set; }
 
-    /// <summary>Gets or sets the number of failures of the handler or, after giving up, of the give-up handler.</summary>
-    public int Failures { get; set; }
-
-    public int Interruptions { get; set; }
+    public Attempts Attempts { get; set; } = Attempts.First;
 
     /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }
 
-    public (string Reason, Exception Cause, long Deliveries)? GivenUp { get; set; }
+    public GiveUpReason? GivenUp => Attempts.GivenUp;
 
-    public long Deliveries => GivenUp?.Deliveries ?? Failures + (WasHandled ? 2 : 1);
+    public long Deliveries => GivenUp?.Deliveries ?? Attempts.Counted + (WasHandled ? 1 : 0);
 
     /// <summary>Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.</summary>
     public void Release(DateTimeOffset readableAt)

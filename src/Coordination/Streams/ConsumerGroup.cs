@@ -10,17 +10,28 @@ namespace AspireRedis.Coordination;
 /// a failover or an outage of Redis, it reconnects.
 /// </remarks>
 internal sealed class ConsumerGroup(
-    RedisDeployment deployment, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, DurableWriter writer,
-    DefaultDurability defaults, IRateLimiters limiters, IMarkStore marks, TimeProvider clock, ILogger logger) : IConsumer
+    RedisDeployment deployment,
+    EventStream stream,
+    EventRoute[] routes,
+    ConsumerGroupOptions options,
+    DurableWriter writer,
+    DefaultDurability defaults,
+    IRateLimiters limiters,
+    IMarkStore marks,
+    TimeProvider clock,
+    ILogger logger) : IConsumer
 {
+    private const string Work = "start";
+
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(5);
 
     private readonly string _consumer
         = options.Consumer ?? $"{Environment.MachineName}-{Environment.ProcessId}-{Guid.NewGuid().ToString("N")[..8]}";
 
-    private readonly HandledTypes? _handledTypes
-        = stream.IsShared ? new(deployment, stream.Parts[0].Key, options.Group, routes.Select(route => route.EventName)) : null;
+    private readonly HandledTypes? _handledTypes = stream.IsShared
+        ? new(deployment, stream.Parts[0].Key, options.Group, routes.Select(route => route.EventName))
+        : null;
 
     private readonly GroupConnections _connections = new($"{stream.Name}-{options.Group}-commands");
 
@@ -44,13 +55,21 @@ internal sealed class ConsumerGroup(
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(s_startupWait);
-        // If the group is created later, the end of the stream would lie behind the events that were published in the meantime.
-        _startAt = options.StartAt == StartPosition.End ? StartPosition.At(clock.GetUtcNow()) : options.StartAt;
-        if (deployment.IsStandby || deployment.IsDisconnected || await TryPrepareAsync(timeout.Token).ConfigureAwait(false) is not null)
+
+        var startsAtEnd = options.StartAt == StartPosition.End;
+        if (startsAtEnd)
+        {
+            // If the group is created later, it must not skip the events that were published in the meantime.
+            _startAt = StartPosition.At(clock.GetUtcNow());
+        }
+
+        if (deployment.IsStandby || deployment.IsDisconnected)
         {
             return;
         }
-        if (options.StartAt == StartPosition.End)
+
+        var failure = await TryPrepareAsync(timeout.Token).ConfigureAwait(false);
+        if (failure is null && startsAtEnd)
         {
             Task creating = Task.WhenAll(stream.Parts.Select(
                 part => RedisConsumerGroups.CreateAsync(deployment, part, options.Group, options.StartAt, cancellationToken)));
@@ -58,30 +77,41 @@ internal sealed class ConsumerGroup(
         }
     }
 
-    /// <summary>
-    /// Consumes events until <paramref name="stopping"/> is cancelled. Handlers that are still running can then finish within the drain
-    /// timeout.
-    /// </summary>
+    /// <inheritdoc/>
     /// <returns>A task that completes when the instance has stopped. It does not fail when Redis is unavailable.</returns>
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public Task RunAsync(CancellationToken stopping) => Background.Start(async () =>
     {
+        if (await WaitUntilPreparedAsync(stopping).ConfigureAwait(false))
+        {
+            await Task.WhenAll(ConsumeAsync(stopping), AnnounceAsync(stopping)).ConfigureAwait(false);
+            await _connections.CloseAsync().ConfigureAwait(false);
+        }
+    });
+
+    /// <returns>true if the group can start; false if the token was cancelled first.</returns>
+    private async Task<bool> WaitUntilPreparedAsync(CancellationToken stopping)
+    {
+        var whole = StreamPart.Whole(stream.Name);
         while (!stopping.IsCancellationRequested)
         {
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (await TryPrepareAsync(stopping).ConfigureAwait(false) is not { } failure)
+            var failure = await TryPrepareAsync(stopping).ConfigureAwait(false);
+            if (failure is null)
             {
-                Failures.Clear(StreamPart.Whole(stream.Name), "start");
-                await Task.WhenAll(ConsumeAsync(stopping), AnnounceAsync(stopping)).ConfigureAwait(false);
-                await _connections.CloseAsync().ConfigureAwait(false);
+                Failures.Clear(whole, Work);
+                return true;
             }
-            else if (!stopping.IsCancellationRequested)
+
+            if (!stopping.IsCancellationRequested)
             {
-                Failures.Report(StreamPart.Whole(stream.Name), "start", failure, LogLevel.Warning);
+                Failures.Report(whole, Work, failure, LogLevel.Warning);
                 await Task.Delay(s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
-    });
+
+        return false;
+    }
 
     /// <returns>The reason for which the group cannot start yet; null if it can.</returns>
     private async Task<Exception?> TryPrepareAsync(CancellationToken cancellationToken)
@@ -89,7 +119,11 @@ internal sealed class ConsumerGroup(
         try
         {
             await stream.Layout.EnsureAsync(deployment, store: true, cancellationToken).ConfigureAwait(false);
-            await (_handledTypes?.AnnounceAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
+            if (_handledTypes is not null)
+            {
+                await _handledTypes.AnnounceAsync(cancellationToken).ConfigureAwait(false);
+            }
+
             return null;
         }
         catch (Exception e) when (e is not PartitionException)
@@ -98,19 +132,37 @@ internal sealed class ConsumerGroup(
         }
     }
 
-    private Task AnnounceAsync(CancellationToken stopping) => _handledTypes is null ? Task.CompletedTask
-        : Loop.EveryAsync(HandledTypes.Interval, clock, () => _handledTypes.AnnounceAsync(stopping),
-            e => logger.LogDebug(e, "Group {Group} could not record its event types.", options.Group), stopping);
+    private Task AnnounceAsync(CancellationToken stopping)
+    {
+        if (_handledTypes is null)
+        {
+            return Task.CompletedTask;
+        }
+
+        return Loop.EveryAsync(
+            HandledTypes.Interval,
+            clock,
+            () => _handledTypes.AnnounceAsync(stopping),
+            e => logger.LogDebug(e, "Group {Group} could not record its event types.", options.Group),
+            stopping);
+    }
 
     private async Task ConsumeAsync(CancellationToken stopping)
     {
-        using var limits = options is { MaxGroupRate: null, MaxGroupConcurrency: null } ? null : new GroupLimits(limiters, options);
-        var (handlers, lastTry) = (new SemaphoreSlim(options.MaxConcurrency), new SemaphoreSlim(1));
-        await (stream.Parts.Count == 1 ? ConsumeAsync(0, null, stopping)
-            : new PartitionedConsumer(deployment, stream, options, _consumer, ConsumeAsync, Failures, clock, logger).RunAsync(stopping))
-                .ConfigureAwait(false);
+        var hasLimits = options.MaxGroupRate is not null || options.MaxGroupConcurrency is not null;
+        using var limits = hasLimits ? new GroupLimits(limiters, options) : null;
+        var handlers = new SemaphoreSlim(options.MaxConcurrency);
+        var lastTry = new SemaphoreSlim(1);
+        if (stream.Parts.Count == 1)
+        {
+            await SuperviseAsync(partition: 0, fence: null, stopping).ConfigureAwait(false);
+            return;
+        }
 
-        Task ConsumeAsync(int partition, PartitionFence? fence, CancellationToken until)
+        var partitions = new PartitionAssignment(deployment, stream, options, _consumer, SuperviseAsync, Failures, clock, logger);
+        await partitions.RunAsync(stopping).ConfigureAwait(false);
+
+        Task SuperviseAsync(int partition, PartitionFence? fence, CancellationToken until)
         {
             var group = new GroupContext(deployment, stream.Parts[partition], _consumer, options, clock, logger)
             {
@@ -125,10 +177,12 @@ internal sealed class ConsumerGroup(
                 OnSignal = OnSignal,
                 IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),
             };
-            return new GroupGate(group, open => new(open, routes, _handledTypes, new EventConfirmer(open, writer, defaults)))
-                .RunAsync(until);
+            return new ConsumerSupervisor(group, CreateProcessor).RunAsync(until);
         }
     }
+
+    private EventProcessor CreateProcessor(GroupContext group)
+        => new(group, routes, _handledTypes, new EventConfirmer(group, writer, defaults));
 }
 
 /// <summary>A consumer group that this host runs. Health checks use these registrations.</summary>

@@ -163,7 +163,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             case EventState.Pending when group is { } found:
                 var pending = await ListPendingAsync(part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token)
                     .ConfigureAwait(false);
-                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, reply, token))).ConfigureAwait(false);
+                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, found, reply, token))).ConfigureAwait(false);
             default:
                 return [];
         }
@@ -191,14 +191,22 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         })).ConfigureAwait(false);
     }
 
-    private async Task<Row> PendingAsync(EventQuery query, StreamPart part, RedisResult reply, CancellationToken token)
+    private async Task<Row> PendingAsync(
+        EventQuery query, StreamPart part, StreamGroupInfo group, RedisResult reply, CancellationToken token)
     {
         var id = (string)reply[0]!;
         if (await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false) is not [var entry])
         {
             return new Row(id, null);
         }
-        var stored = EventOf(part, entry) with { Consumer = (string?)reply[1], Deliveries = new DeliveryCount((long)reply[3]).Deliveries };
+
+        var key = StreamKeys.AttemptsOf(part.Key, group.Name);
+        var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token).ConfigureAwait(false);
+        var stored = EventOf(part, entry) with
+        {
+            Consumer = (string?)reply[1],
+            Deliveries = Attempts.Parse((long)reply[3], record).Counted,
+        };
         return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
     }
 

@@ -163,13 +163,19 @@ internal sealed class RedisConsumerGroups(
         }
     }
 
-    /// <summary>Lets the marks of the events expire that a group has left unfinished, up to an epoch.</summary>
+    /// <summary>Removes what a group has left unfinished, up to an epoch.</summary>
     private Task<bool[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
         => InEachPartAsync(stream, group, async part =>
         {
             var keys = StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: "");
             await Marks.AbandonAllAsync(marks, keys, cancellationToken).ConfigureAwait(false);
-            return true;
+
+            var attempts = StreamKeys.AttemptsOf(part.Key, StreamKeys.NameOf(group, epoch));
+            return await deployment.RunAsync(
+                attempts,
+                database => database.KeyDeleteAsync(attempts, CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken).ConfigureAwait(false);
         }, cancellationToken);
 
     private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)

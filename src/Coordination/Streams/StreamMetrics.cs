@@ -6,8 +6,8 @@ using System.Globalization;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Streams.Consuming.EventProcessor"/>. The gauges report
-/// the latest sample of each group that this process runs or monitors.
+/// Defines the metrics of consumer groups. The metrics of handlers are in <see cref="Streams.Consuming.HandlerTelemetry"/>.
+/// The gauges report the latest sample of each group that this process runs or monitors.
 /// </summary>
 internal static class StreamMetrics
 {

@@ -99,7 +99,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
             (_, _) => Volatile.Read(ref isDown) ? throw new TimeoutException() : Task.CompletedTask);
         await group.RetryScheduledAsync(50);
         var pending = await client.Database.StreamPendingMessagesAsync("{overflow}", "g", Events, RedisValue.Null);
-        Assert.Equal(50, pending.Count(entry => entry.DeliveryCount == 1000));
+        Assert.Equal(50, pending.Count(entry => entry.DeliveryCount == 1));
         Assert.Equal((50, 10), (group.Received.Count, (await client.Groups.DescribeAsync("{overflow}", "g"))!.Lag));
 
         Volatile.Write(ref isDown, false);

@@ -20,6 +20,33 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
         Assert.Contains("out of stock", await client.Database.StringGetAsync(key), StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Redis_counts_real_deliveries_and_a_finished_event_leaves_no_record(bool succeeds)
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var stream = $"{{counted-{succeeds}}}";
+        var attempts = StreamKeys.AttemptsOf(stream, "g");
+        await client.AppendNumbersAsync(stream, 0, 1);
+        var options = new ConsumerGroupOptions { Group = "g", MaxDeliveries = 3, RetryDelay = TimeSpan.FromMilliseconds(1) };
+        List<string> seen = [];
+
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic(stream), options, async (message, _) =>
+        {
+            var pending = await client.Database.StreamPendingMessagesAsync(stream, "g", 1, RedisValue.Null);
+            seen.Add($"{pending[0].DeliveryCount} {await client.Database.HashGetAsync(attempts, message.EntryId)}");
+            if (!succeeds || message.DeliveryCount < 3)
+            {
+                throw new IOException();
+            }
+        });
+
+        await (succeeds ? group.AcknowledgedAsync(1) : group.DeadLetteredAsync(1));
+        Assert.Equal(["1 ", """2 {"ended":1,"failures":1}""", """3 {"ended":2,"failures":2}"""], seen);
+        Assert.False(await client.Database.KeyExistsAsync(attempts));
+    }
+
     [Fact]
     public async Task Events_that_were_read_again_and_again_and_never_begun_are_handled()
     {

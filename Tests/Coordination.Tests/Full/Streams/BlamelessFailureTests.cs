@@ -131,18 +131,21 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
         const int Events = 20;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await CrashAsync(client, "{poisoned}", Events, crashes: 3);
-        var crash = new TaskCompletionSource<byte[]?>();
+        var crash = new TaskCompletionSource<byte[]?[]>();
         // The dump is the state that a crash during the handler of event 5 leaves behind.
         await using (new RunningGroup<Numbered>(client, Numbered.Topic("{poisoned}"), Options(), async (message, _) =>
         {
             await Task.Delay(message.Value.Number == 5 ? TimeSpan.Zero : s_soon, CancellationToken.None);
             if (message.Value.Number == 5)
             {
-                crash.SetResult(await client.Database.KeyDumpAsync("{poisoned}"));
+                crash.SetResult(await Task.WhenAll(
+                    client.Database.KeyDumpAsync("{poisoned}"), client.Database.KeyDumpAsync("{poisoned}:attempts:g")));
             }
         }))
         {
-            await client.Database.KeyRestoreAsync("{restarted}", (await crash.Task.WaitAsync(Eventually.DefaultBound))!);
+            var dumps = await crash.Task.WaitAsync(Eventually.DefaultBound);
+            await client.Database.KeyRestoreAsync("{restarted}", dumps[0]!);
+            await client.Database.KeyRestoreAsync("{restarted}:attempts:g", dumps[1]!);
         }
 
         await using var next = new RunningGroup<Numbered>(client, Numbered.Topic("{restarted}"), Options());

@@ -83,9 +83,9 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         await client.Database.StreamTrimAsync("{gone}", 0);
 
         var verified = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<Acknowledger>("verify-entries"), ["{gone}"], ["g", entries[0].Id, "event"]);
+            RedisScript.Load<Acknowledger>("verify-entries"), ["{gone}", "{gone}:attempts"], ["g", entries[0].Id, "event"]);
         var moved = await client.Deployment.EvaluateAsync(RedisScript.Load<EventProcessor>("dead-letter"),
-            ["{gone}", "{gone}:dead"], ["g", entries[1].Id, "event", "reason", 1, "", "", "g"]);
+            ["{gone}", "{gone}:attempts", "{gone}:dead"], ["g", entries[1].Id, "event", "reason", 1, "", "", "g"]);
 
         Assert.Equal((-1, 0), ((int)verified[0], (int)moved));
         Assert.Equal(0, await client.Database.PendingAsync("{gone}", "g"));
@@ -104,7 +104,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         { Marks = client.MarksOf(topic), Handlers = new SemaphoreSlim(1) };
         await using var readFrom = await group.CommandsAsync(CancellationToken.None);
         var batch = new InFlightEntries(TimeProvider.System, 10).Add(
-            [.. Enumerable.Range(1, 3).Select(n => new StreamEntryReply($"1-{n}", [new("event_id", $"event-{n}")], 1))], readFrom);
+            [.. Enumerable.Range(1, 3).Select(n => new StreamEntryReply($"1-{n}", [new("event_id", $"event-{n}")]))], readFrom);
         await client.Database.StreamAddAsync(topic.Key, "event_id", "event-1", "1-1");
         if (hasLast)
         {
@@ -113,7 +113,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         }
         var confirmer = new EventConfirmer(group, writer, null!);
 
-        var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, Durability.Replica, CancellationToken.None)));
+        var results = await Task.WhenAll(batch.Select(entry => confirmer.ConfirmAsync(entry, CancellationToken.None).AsTask()));
 
         Assert.Equal([true, false, hasLast], results);
     }
@@ -135,7 +135,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         await client.Database.KeyDeleteAsync(topic.Key);
         var processor = new EventProcessor(
             group, [new(topic.Type.Name, topic.Type.Decode, null, HandleAsync: null!)], null, new EventConfirmer(group, writer, null!));
-        Assert.Equal(EntryOutcome.Skipped, await processor.ProcessAsync(entry, default, default));
+        Assert.Equal(EntryOutcome.Skipped, (await processor.ProcessAsync(entry, default, default)).Outcome);
 
         await client.Database.StreamAddAsync(topic.Key, lost[0].Values, lost[0].Id);
         await client.Database.StreamCreateConsumerGroupAsync(topic.Key, "g", StreamPosition.Beginning);
@@ -163,12 +163,12 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         await client.AppendNumbersAsync(topic.Name, 0, 2);
         var batch = new InFlightEntries(clock, 10).Add(StreamEntryReply.From(await client.Database.StreamRangeAsync(topic.Key)), readFrom);
         var confirmer = new EventConfirmer(group, writer, null!);
-        Assert.True(await confirmer.ConfirmAsync(batch[0], Durability.Replica, CancellationToken.None));
+        Assert.True(await confirmer.ConfirmAsync(batch[0], CancellationToken.None).AsTask());
 
         clock.Advance(TimeSpan.FromSeconds(1));
         await client.Database.HashSetAsync("paused-fence", "fence", lease.FencingToken + 1);
 
-        await Assert.ThrowsAsync<LeaseLostException>(() => confirmer.ConfirmAsync(batch[1], Durability.Replica, CancellationToken.None));
+        await Assert.ThrowsAsync<LeaseLostException>(() => confirmer.ConfirmAsync(batch[1], CancellationToken.None).AsTask());
     }
 
     [Fact]
@@ -184,13 +184,13 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
         var confirmer = new EventConfirmer(group, writer, null!);
 
         var results = await Task.WhenAll(
-            confirmer.ConfirmAsync(Entry(id, "event-1"), Durability.Replica, CancellationToken.None),
-            confirmer.ConfirmAsync(Entry(id, "event-2"), Durability.Replica, CancellationToken.None),
-            confirmer.ConfirmAsync(Entry("1-1", "event-1"), Durability.Replica, CancellationToken.None));
+            confirmer.ConfirmAsync(Entry(id, "event-1"), CancellationToken.None).AsTask(),
+            confirmer.ConfirmAsync(Entry(id, "event-2"), CancellationToken.None).AsTask(),
+            confirmer.ConfirmAsync(Entry("1-1", "event-1"), CancellationToken.None).AsTask());
 
         Assert.Equal([true, false, false], results);
 
         static InFlightEntry Entry(string id, string eventId)
-            => new(new StreamEntryReply(id, [new NameValueEntry("event_id", eventId)], 1), verifiedBy: null, touchedAt: 0);
+            => new(new StreamEntryReply(id, [new NameValueEntry("event_id", eventId)]), verifiedBy: null, touchedAt: 0);
     }
 }

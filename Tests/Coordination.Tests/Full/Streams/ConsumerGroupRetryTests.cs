@@ -199,7 +199,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
         await client.Database.StreamDeleteAsync("{not-dropped}", [ids[0]]);
 
         var reply = await client.Deployment.EvaluateAsync(
-            RedisScript.Load<RetrySchedule>("claim"), ["{not-dropped}"], ["g", "c", 0, .. ids]);
+            RedisScript.Load<RetrySchedule>("claim"), ["{not-dropped}", "{not-dropped}:attempts"], ["g", "c", 0, .. ids]);
 
         Assert.Equal([ids[1]], (RedisValue[])reply[0]!);
     }

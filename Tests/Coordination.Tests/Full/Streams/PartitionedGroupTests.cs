@@ -66,7 +66,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
         Assert.Empty(before[1].Except(await DivideAsync("b")));
 
         async Task<int[]> DivideAsync(string instance, bool isLeaving = false)
-            => (int[])(await client.Deployment.EvaluateAsync(RedisScript.Load<PartitionedConsumer>("divide-partitions"),
+            => (int[])(await client.Deployment.EvaluateAsync(RedisScript.Load<PartitionAssignment>("divide-partitions"),
                 ["{kept}:members"], [instance, instance, 6, 60_000, isLeaving ? 1 : 0]))!;
     }
 

@@ -4,10 +4,8 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>
-/// Acknowledges handled entries in batches. While Redis processes one batch, the next one is collected. An entry stays in flight until it
-/// is acknowledged, so that no other instance claims it in the meantime.
-/// </summary>
+/// <summary>Acknowledges handled entries in batches. While Redis processes one batch, the next one is collected.</summary>
+/// <remarks>An entry stays in flight until it is acknowledged, so that no other instance claims it in the meantime.</remarks>
 internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
 {
     private const string Work = "acknowledge";
@@ -16,79 +14,95 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
     private const int MaxBatch = 1000;
 
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(100);
-    private static readonly RedisScript s_acknowledgeAndDelete = RedisScript.Load<Acknowledger>("acknowledge-and-delete", repeatable: true);
     private static readonly RedisScript s_acknowledge = RedisScript.Load<Acknowledger>("acknowledge", repeatable: true);
     private static readonly RedisScript s_verify = RedisScript.Load<Acknowledger>("verify-entries", repeatable: true);
+
+    private static readonly RedisScript s_acknowledgeAndDelete
+        = RedisScript.Load<Acknowledger>("acknowledge-and-delete", repeatable: true);
 
     private readonly Channel<InFlightEntry> _queue = Channel.CreateBounded<InFlightEntry>(
         new BoundedChannelOptions(Math.Max(MaxBatch, 4 * group.Options.BatchSize)) { SingleReader = true });
 
     /// <summary>Adds a handled entry. If Redis is too slow and the queue is full, waits until there is room.</summary>
-    public ValueTask AddAsync(InFlightEntry entry) => _queue.Writer.WriteAsync(entry);
+    public ValueTask AddAsync(InFlightEntry entry)
+    {
+        if (entry.State != EntryState.Lost)
+        {
+            entry.State = EntryState.Handled;
+        }
+
+        entry.Unload();
+        return _queue.Writer.WriteAsync(entry);
+    }
 
     /// <summary>Marks the queue as complete. No more entries can be added.</summary>
     public void Complete() => _queue.Writer.TryComplete();
 
-    /// <summary>
-    /// Acknowledges entries until <see cref="Complete"/> was called and the queue is empty, or until <paramref name="giveUp"/> is
-    /// cancelled.
-    /// </summary>
-    public async Task RunAsync(CancellationToken giveUp)
+    /// <summary>Acknowledges entries until the queue is complete and empty, or until the token is cancelled.</summary>
+    public async Task RunAsync(CancellationToken closed)
     {
         var batch = new List<InFlightEntry>(MaxBatch);
         try
         {
-            while (await _queue.Reader.WaitToReadAsync(giveUp).ConfigureAwait(false))
+            while (await _queue.Reader.WaitToReadAsync(closed).ConfigureAwait(false))
             {
                 while (batch.Count < MaxBatch && _queue.Reader.TryRead(out var entry))
                 {
                     batch.Add(entry);
                 }
-                while (!await TryAcknowledgeAsync(batch, giveUp).ConfigureAwait(false))
+
+                while (!await TryAcknowledgeAsync(batch, closed).ConfigureAwait(false))
                 {
-                    await Task.Delay(s_retryPause, group.Clock, giveUp).ConfigureAwait(false);
+                    await Task.Delay(s_retryPause, group.Clock, closed).ConfigureAwait(false);
                 }
+
                 inFlight.Remove(batch);
                 for (var i = 0; i < batch.Count; i++)
                 {
                     group.Signal(ConsumerSignal.Acknowledged);
                 }
+
                 batch.Clear();
             }
         }
-        catch (Exception e) when (giveUp.IsCancellationRequested)
+        catch (Exception e) when (closed.IsCancellationRequested)
         {
-            group.Logger.LogWarning(e,
-                "Group {Group} of {Stream} stopped before Redis had confirmed its last acknowledgements. These entries may be redelivered.",
+            group.Logger.LogWarning(
+                e,
+                "Group {Group} of {Stream} stopped before Redis had confirmed its last acknowledgements. "
+                + "These entries may be redelivered.",
                 group.Options.Group, group.Stream);
         }
     }
 
-    private async Task<bool> TryAcknowledgeAsync(List<InFlightEntry> batch, CancellationToken giveUp)
+    private async Task<bool> TryAcknowledgeAsync(List<InFlightEntry> batch, CancellationToken closed)
     {
         DedicatedConnection? commands = null;
         try
         {
-            commands = await group.CommandsAsync(giveUp).ConfigureAwait(false);
-            await VerifyAsync(batch, commands, giveUp).ConfigureAwait(false);
-            // A producer can append a lost event again, and it can get the same entry id. No handler has seen that entry, so it must stay
-            // pending until it is claimed.
-            var verified = batch.FindAll(e => !e.WasLost && ReferenceEquals(e.VerifiedBy, commands));
+            commands = await group.CommandsAsync(closed).ConfigureAwait(false);
+            await VerifyAsync(batch, commands, closed).ConfigureAwait(false);
+
+            // A producer can append a lost event again, and it can get the same entry id. No handler has seen that
+            // entry, so it must stay pending until it is claimed.
+            var verified = batch.FindAll(entry => entry.State != EntryState.Lost && entry.VerifiedBy == commands);
             if (verified.Count > 0)
             {
-                await AcknowledgeAsync(verified, commands).WaitAsync(giveUp).ConfigureAwait(false);
+                await AcknowledgeAsync(verified, commands).WaitAsync(closed).ConfigureAwait(false);
             }
+
             group.Clear(Work);
             return true;
         }
         catch (LeaseLostException)
         {
             group.Logger.LogWarning(
-                "Group {Group} of {Stream} has handled {Count} entries that another instance has taken over. They may be handled again.",
+                "Group {Group} of {Stream} has handled {Count} entries that another instance has taken over. "
+                + "They may be handled again.",
                 group.Options.Group, group.Stream, batch.Count);
             return true;
         }
-        catch (Exception e) when (!giveUp.IsCancellationRequested)
+        catch (Exception e) when (!closed.IsCancellationRequested)
         {
             group.Primary.ReportFailure(e);
             group.Report(Work, e);
@@ -100,52 +114,58 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
     /// <summary>Acknowledges entries, and starts the deduplication period of their <see cref="Marks"/>.</summary>
     private Task AcknowledgeAsync(List<InFlightEntry> entries, DedicatedConnection commands)
     {
-        var ids = entries.ConvertAll(entry => (RedisValue)entry.Id);
+        RedisValue[] ids = [.. entries.Select(entry => entry.Id)];
         var marks = entries.Select(entry => entry.Marks).OfType<MarkKeys>().ToList();
-        if (marks.Count == 0 && group.Fence is null && !group.Options.DeleteHandled)
+        var mayHaveAttempts = entries.Exists(entry => entry.FirstRead is null);
+        if (marks.Count == 0 && !mayHaveAttempts && group.Fence is null && !group.Options.DeleteHandled)
         {
-            return commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, [.. ids]);
+            return commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, ids);
         }
-        RedisKey[] keys = marks.Count == 0 ? [] : [marks[0].UnfinishedKey, .. marks.Select(mark => mark.HomeKey)];
+
+        RedisKey[] markKeys = marks.Count == 0 ? [] : [marks[0].UnfinishedKey, .. marks.Select(mark => mark.HomeKey)];
         var script = group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge;
-        return group.EvaluateAsync(commands, script, [group.Name, .. ids, (long)group.Options.DeduplicationPeriod.TotalMilliseconds], keys);
+        var period = (long)group.Options.DeduplicationPeriod.TotalMilliseconds;
+        return group.EvaluateAsync(commands, script, [.. group.Keys, .. markKeys], [group.Name, .. ids, period]);
     }
 
     /// <summary>Verifies entries before they are acknowledged, unless they were read through this connection.</summary>
     /// <remarks>
-    /// After a failover, an entry can be missing on the new primary, and its id can belong to another event. Without this check, that event
-    /// would be acknowledged although it was never handled. Claimed entries are checked too, because they come through the shared
-    /// connection.
+    /// After a failover, an entry can be missing on the new primary, and its id can belong to another event. Without
+    /// this check, that event would be acknowledged although it was never handled. Claimed entries are checked too,
+    /// because they come through the shared connection.
     /// </remarks>
-    private async Task VerifyAsync(List<InFlightEntry> batch, DedicatedConnection commands, CancellationToken giveUp)
+    private async Task VerifyAsync(List<InFlightEntry> batch, DedicatedConnection commands, CancellationToken closed)
     {
-        var unverified = batch.FindAll(e => !ReferenceEquals(e.VerifiedBy, commands));
+        var unverified = batch.FindAll(entry => entry.VerifiedBy != commands);
         if (unverified.Count == 0)
         {
             return;
         }
-        var verified = (long[])(await group.EvaluateAsync(commands, s_verify,
-            [group.Name, .. unverified.SelectMany(e => new RedisValue[] { e.Id, e.EventIdIn(group.Stream) })]).WaitAsync(giveUp)
-                .ConfigureAwait(false))!;
-        var lost = new List<string>();
-        for (var i = 0; i < verified.Length; i++)
+
+        var ids = unverified.SelectMany(entry => new RedisValue[] { entry.Id, entry.EventIdIn(group.Stream) });
+        var verifying = group.EvaluateAsync(commands, s_verify, group.Keys, [group.Name, .. ids]);
+        var results = (long[])(await verifying.WaitAsync(closed).ConfigureAwait(false))!;
+
+        List<string> lost = [];
+        foreach (var (entry, result) in unverified.Zip(results))
         {
-            if (verified[i] == 1)
+            if (result == 1)
             {
-                unverified[i].VerifiedBy = commands;
+                entry.VerifiedBy = commands;
             }
-            // With DeleteHandled, a missing entry can also mean that an earlier acknowledgement succeeded but its reply was lost.
-            else if (verified[i] == 0 || !group.Options.DeleteHandled)
+            else if (result == 0 || !group.Options.DeleteHandled)
             {
-                lost.Add(unverified[i].Id);
+                // With DeleteHandled, an entry is also missing if the reply to its acknowledgement was lost.
+                lost.Add(entry.Id);
             }
         }
+
         if (lost.Count > 0)
         {
             StreamMetrics.LostInFailover.Add(lost.Count, group.Tags);
             group.Logger.LogWarning(
-                "{Count} entries that group {Group} has handled are missing from {Stream} on this primary. They were trimmed, or lost in a "
-                + "failover: {EntryIds}",
+                "{Count} entries that group {Group} has handled are missing from {Stream} on this primary. "
+                + "They were trimmed, or lost in a failover: {EntryIds}",
                 lost.Count, group.Options.Group, group.Stream, string.Join(' ', lost));
         }
     }

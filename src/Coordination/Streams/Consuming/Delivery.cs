@@ -13,8 +13,16 @@ internal sealed class Delivery : UnitOfWork
     private readonly ILogger _logger;
 
     public Delivery(
-        IMarkStore store, string streamName, string? eventName, EventContext context, ConsumerGroupOptions options, ILogger logger)
-        : base(store, StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, eventName, context.EventId), null)
+        IMarkStore store,
+        string streamName,
+        string? eventName,
+        EventContext context,
+        ConsumerGroupOptions options,
+        ILogger logger)
+        : base(
+            store,
+            StreamKeys.MarksOf(streamName, context.Stream, context.Group, context.Epoch, eventName, context.EventId),
+            lifetime: null)
     {
         _options = options;
         _logger = logger;
@@ -33,15 +41,48 @@ internal sealed class Delivery : UnitOfWork
     /// <summary>Gets a value indicating whether an earlier delivery may have left marks: in a retry, a takeover or a requeue.</summary>
     public bool IsRepeated { get; init; }
 
-    public override string Remedy => "An event can be delivered again, so each write of its handler must say whether it repeats. Use "
-        + "context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write that happens once. Set "
-        + "IsRepeatable in the options if it may happen in each attempt. A batch handler uses batch.CommitAsync(...).";
+    public override string Remedy
+        => "An event can be delivered again, so each write of its handler must say whether it repeats. "
+        + "Use context.CommitAsync(...) for the final commit, or context.OnceAsync(name, ...) for an earlier write "
+        + "that happens once. Set IsRepeatable in the options if it may happen in each attempt. "
+        + "A batch handler uses batch.CommitAsync(...).";
 
     // The commit of a give-up handler does not finish the event, because an operator may requeue the dead letter.
     protected override string CommitField => IsGivingUp ? "give-up" : base.CommitField;
 
-    /// <summary>Calls the handler, unless an earlier delivery has finished the event. Then prepares the acknowledgement.</summary>
-    public async Task RunAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+    /// <summary>Calls a handler, and waits even if it ignores its token. A retry beside it could break the order.</summary>
+    /// <param name="handlerAsync">The handler.</param>
+    /// <param name="clock">The clock for the timeout.</param>
+    /// <param name="onOverdue">Called as soon as the handler exceeds its timeout.</param>
+    /// <param name="drained">A token that cancels the handler.</param>
+    /// <exception cref="TimeoutException">The handler has exceeded its timeout.</exception>
+    public Task CallAsync(
+        Func<Delivery, CancellationToken, Task> handlerAsync,
+        TimeProvider clock,
+        Action<TimeoutException>? onOverdue,
+        CancellationToken drained)
+    {
+        return _options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : RunAsync(handlerAsync, drained);
+
+        async Task CallWithinAsync(TimeSpan limit)
+        {
+            var message = $"The handler has exceeded the HandlerTimeout of {limit}.";
+            using var timeout = new CancellationTokenSource(limit, clock);
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
+            using var reporting = timeout.Token.Register(() => onOverdue?.Invoke(new TimeoutException(message)));
+            try
+            {
+                await RunAsync(handlerAsync, either.Token).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
+            {
+                throw new TimeoutException(message, e);
+            }
+        }
+    }
+
+    /// <summary>Calls the handler, unless an earlier delivery has finished the event.</summary>
+    private async Task RunAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
     {
         if (IsRepeated && !IsGivingUp && await TryResumeAsync(cancellationToken).ConfigureAwait(false))
         {
@@ -53,7 +94,9 @@ internal sealed class Delivery : UnitOfWork
         }
         catch (Exception e) when (HasCommitted)
         {
-            _logger.LogWarning(e, "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
+            _logger.LogWarning(
+                e,
+                "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
                 Context.Group, Context.EntryId, Context.Stream);
         }
         if (!HasCommitted)

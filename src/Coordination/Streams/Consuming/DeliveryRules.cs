@@ -1,91 +1,96 @@
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Decides when a handler has failed, and whether it is called again, both on Redis and in memory.</summary>
+/// <summary>Decides what happens next to an event, both on Redis and in memory. No method has side effects.</summary>
 internal static class DeliveryRules
 {
-    /// <summary>Calls a handler, and waits even if it ignores its token. A retry beside it could break the order of events.</summary>
+    private const int MaxCrashes = 10;
+
+    // The delay after an outage stays short, so that the group continues soon.
+    private const int MaxOutageDoublings = 4;
+
+    /// <summary>Decides what follows an exception of a handler or a give-up handler.</summary>
     /// <param name="options">The options of the group.</param>
-    /// <param name="handlerAsync">The handler.</param>
-    /// <param name="delivery">The delivery.</param>
-    /// <param name="clock">The clock for the timeout.</param>
-    /// <param name="onOverdue">Called as soon as the handler exceeds its timeout.</param>
-    /// <param name="drained">A token that cancels the handler.</param>
-    /// <exception cref="TimeoutException">The handler has exceeded <see cref="ConsumerGroupOptions.HandlerTimeout"/>.</exception>
-    public static Task CallAsync(this ConsumerGroupOptions options, Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery,
-        TimeProvider clock, Action<TimeoutException>? onOverdue, CancellationToken drained)
-    {
-        return options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : delivery.RunAsync(handlerAsync, drained);
-
-        async Task CallWithinAsync(TimeSpan limit)
-        {
-            using var timeout = new CancellationTokenSource(limit, clock);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, drained);
-            using var reporting = timeout.Token.Register(() => onOverdue?.Invoke(Overdue(null)));
-            try
-            {
-                await delivery.RunAsync(handlerAsync, either.Token).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException e) when (timeout.IsCancellationRequested)
-            {
-                throw Overdue(e);
-            }
-
-            TimeoutException Overdue(Exception? cause) => new($"The handler has exceeded the HandlerTimeout of {limit}.", cause);
-        }
-    }
-
-    /// <summary>Decides what follows an exception of a handler or a give-up handler. Has no side effects.</summary>
-    /// <param name="options">The options of the group.</param>
+    /// <param name="attempts">The attempts so far, including the current one.</param>
     /// <param name="failure">The exception.</param>
-    /// <param name="failures">The number of earlier failures that counted against the event.</param>
-    /// <param name="interruptions">The number of earlier outages during this event.</param>
     /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
-    public static RetryDecision Decide(
-        this ConsumerGroupOptions options, Exception failure, long failures, int interruptions, bool isCancelled)
+    public static Decision Decide(this ConsumerGroupOptions options, Attempts attempts, Exception failure, bool isCancelled)
     {
         if (isCancelled)
         {
-            return new(EntryOutcome.Cancelled);
+            return new Decision(EntryOutcome.Cancelled, attempts);
         }
+
         if (failure is RetryLaterException later)
         {
-            return new(EntryOutcome.Deferred, later.Delay);
+            return new Decision(EntryOutcome.Deferred, attempts.End(), later.Delay, failure);
         }
+
         if (RedisFailure.IsOutage(failure))
         {
-            return new(EntryOutcome.Interrupted, options.DelayAfterOutage(interruptions));
+            return options.AfterOutage(attempts, failure);
         }
-        if (failure is PermanentFailureException || failures + 1 >= options.MaxDeliveries)
+
+        var failures = attempts.Failures + 1;
+        var isPermanent = failure is PermanentFailureException;
+        if (!isPermanent && failures < options.MaxDeliveries)
         {
-            return new(EntryOutcome.DeadLettered);
+            var failed = attempts.End() with { Failures = failures };
+            return new Decision(EntryOutcome.Failed, failed, options.RetryDelayAfter(attempts.Failures), failure);
         }
-        return new(EntryOutcome.Failed, options.RetryDelayAfter(failures));
+
+        var error = $"{failure.GetType().Name}: {failure.Message}";
+        if (attempts.GivenUp is { } givenUp)
+        {
+            var both = givenUp with { Text = $"{givenUp.Text}; the give-up handler failed too, with {error}" };
+            return new Decision(EntryOutcome.DeadLettered, attempts with { GivenUp = both });
+        }
+
+        var reason = isPermanent ? failure.Message : $"failed in {failures} deliveries, the last time with {error}";
+        return new Decision(EntryOutcome.GivenUp, attempts.GiveUp(reason, failure));
     }
 
-    /// <summary>Returns the longest time before a retry. It doubles only four times, so that the group continues soon.</summary>
-    public static TimeSpan DelayAfterOutage(this ConsumerGroupOptions options, int interruptions)
-        => options.RetryDelayAfter(Math.Min(interruptions, 4));
+    /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
+    public static Decision AfterOutage(this ConsumerGroupOptions options, Attempts attempts, Exception? failure)
+    {
+        var delay = options.RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
+        var interrupted = attempts.End() with { Interruptions = attempts.Interruptions + 1 };
+        return new Decision(EntryOutcome.Interrupted, interrupted, delay, failure);
+    }
+
+    /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
+    public static bool SuspectsCrashes(this ConsumerGroupOptions options, Attempts attempts)
+        => attempts.Open > Math.Min(options.MaxDeliveries, MaxCrashes);
 
     /// <summary>Returns the longest time before a retry.</summary>
     public static TimeSpan RetryDelayAfter(this ConsumerGroupOptions options, long doublings)
+    {
         // This calculation uses doubles, because 60 doublings would overflow a TimeSpan.
-        => TimeSpan.FromMilliseconds(Math.Min(
-            options.MaxRetryDelay.TotalMilliseconds, options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60))));
+        var milliseconds = options.RetryDelay.TotalMilliseconds * Math.Pow(2, Math.Min(doublings, 60));
+        return TimeSpan.FromMilliseconds(Math.Min(milliseconds, options.MaxRetryDelay.TotalMilliseconds));
+    }
 
-    /// <summary>Returns the reason to report when a handler has failed in its final attempt.</summary>
-    public static string ReasonFor(Exception failure, long failures) => failure is PermanentFailureException ? failure.Message
-        : $"failed in {failures} deliveries, the last time with {failure.GetType().Name}: {failure.Message}";
-
-    /// <summary>Adds the last failure of the give-up handler to a reason.</summary>
-    public static string ReasonFor(string reason, Exception failure)
-        => $"{reason}; the give-up handler failed too, with {failure.GetType().Name}: {failure.Message}";
+    /// <summary>Returns the beginning of an exception's text with its stack trace; empty for null.</summary>
+    public static string Describe(Exception? failure, int maxLength)
+    {
+        var text = failure?.ToString() ?? "";
+        return text[..Math.Min(text.Length, maxLength)];
+    }
 }
 
-/// <summary>What follows an exception of a handler.</summary>
-/// <param name="Outcome">The outcome of the delivery. <see cref="EntryOutcome.DeadLettered"/> means that the group gives up.</param>
-/// <param name="Delay">The longest time before the next attempt.</param>
-internal readonly record struct RetryDecision(EntryOutcome Outcome, TimeSpan Delay = default)
+/// <summary>The end of a delivery, and what follows it.</summary>
+/// <param name="Outcome">The outcome of the delivery.</param>
+/// <param name="Attempts">The new state of the entry.</param>
+/// <param name="Delay">The longest time before the retry.</param>
+/// <param name="Failure">The exception that operators see while the entry waits for its retry; null if there is none.</param>
+internal readonly record struct Decision(
+    EntryOutcome Outcome, Attempts Attempts, TimeSpan Delay = default, Exception? Failure = null)
 {
     /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
-    public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.DeadLettered;
+    public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.GivenUp or EntryOutcome.DeadLettered;
+
+    public bool IsRetry => Outcome is EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred;
+
+    /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
+    public TimeSpan DelayWithJitter()
+        => Outcome == EntryOutcome.Deferred ? Delay : Delay * (1 - (Random.Shared.NextDouble() / 2));
 }

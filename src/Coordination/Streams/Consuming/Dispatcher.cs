@@ -3,26 +3,27 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>
-/// Distributes entries to a limited number of workers. If entries are ordered, only the first entry of each key is handled or retried.
-/// Later entries with the same key are parked until the first one is finished. Each batch handler has one more worker, whose batches also
-/// include parked entries.
-/// </summary>
+/// <summary>Distributes entries to a limited number of workers, and passes each result on.</summary>
+/// <remarks>
+/// If entries are ordered, only the first entry of each key is handled or retried. Each batch handler has one more
+/// worker, whose batches also include parked entries.
+/// </remarks>
 internal sealed class Dispatcher(
-    GroupContext group, InFlightEntries inFlight, EventProcessor processor, Acknowledger acknowledger, RetrySchedule retries)
+    GroupContext group,
+    InFlightEntries inFlight,
+    EventProcessor processor,
+    Acknowledger acknowledger,
+    Action<InFlightEntry, Decision> retry)
 {
     // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead.
     private readonly Channel<InFlightEntry> _ready = Channel.CreateBounded<InFlightEntry>(group.Options.BatchSize);
-    private readonly Lock _lock = new();
-    private readonly Dictionary<string, Queue<InFlightEntry>> _parked = new(StringComparer.Ordinal);
+    private readonly OrderingQueues _order = new();
 
-    private readonly Dictionary<string, BatchQueue> _batchQueues
-        = processor.BatchedTypes.ToDictionary(type => type, _ => new BatchQueue(group.Options.BatchSize));
+    private readonly Dictionary<string, BatchQueue> _batchQueues = processor.Routes.All
+        .Where(route => route.IsBatched)
+        .ToDictionary(route => route.EventName, _ => new BatchQueue(group.Options.BatchSize));
 
-    /// <summary>
-    /// Adds entries, and waits while the queue is full. If the call is cancelled, the remaining entries stay in flight until the consumer
-    /// stops and releases them.
-    /// </summary>
+    /// <summary>Adds entries, and waits while the queue is full. After a cancellation, the rest stays in flight.</summary>
     public async Task AddAsync(List<InFlightEntry> entries, CancellationToken cancellationToken)
     {
         foreach (var entry in entries)
@@ -31,19 +32,22 @@ internal sealed class Dispatcher(
         }
     }
 
-    /// <remarks>Parking never waits for room, because the caller may hold the very entry that the parked ones are waiting for.</remarks>
+    /// <remarks>Parking never waits for room, because the caller may hold the entry that the parked ones wait for.</remarks>
     public ValueTask AddAsync(InFlightEntry entry, CancellationToken cancellationToken)
     {
-        if (group.IsOrdered && !entry.HasTurn && !IsItsTurn(entry))
+        // An entry that already has its key also has the turn.
+        var needsTurn = group.IsOrdered && entry.OrderingKey is null;
+        if (needsTurn && processor.Routes.OrderingKeyOf(entry) is { } key && !_order.TryTakeTurn(entry, key))
         {
             return default;
         }
+
         return BatchQueueOf(entry)?.AddAsync(entry, cancellationToken) ?? _ready.Writer.WriteAsync(entry, cancellationToken);
     }
 
-    /// <summary>Ends the turn of an entry that is no longer in flight, and queues the next entry with the same key.</summary>
+    /// <summary>Ends the turn of an entry that is no longer in flight, and queues the next entry with its key.</summary>
     public ValueTask EndTurnAsync(InFlightEntry entry, CancellationToken cancellationToken)
-        => Next(entry) is { } next ? AddAsync(next, cancellationToken) : ValueTask.CompletedTask;
+        => _order.PassTurn(entry) is { } next ? AddAsync(next, cancellationToken) : default;
 
     /// <summary>Marks the queue as complete. The workers finish the entries that they have started, and then end.</summary>
     public void Complete()
@@ -56,8 +60,7 @@ internal sealed class Dispatcher(
     }
 
     /// <summary>Runs the workers until <see cref="Complete"/> is called.</summary>
-    /// <param name="stopping">A token that, when cancelled, stops the workers from taking more entries. These entries stay in
-    /// flight.</param>
+    /// <param name="stopping">A token that stops the workers from taking more entries. These stay in flight.</param>
     /// <param name="drained">A token that cancels the running handlers.</param>
     public Task RunAsync(CancellationToken stopping, CancellationToken drained)
     {
@@ -72,9 +75,14 @@ internal sealed class Dispatcher(
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         await foreach (var entry in _ready.Reader.ReadAllAsync(CancellationToken.None).ConfigureAwait(false))
         {
-            InFlightEntry? next = entry;
-            while (next is not null && !TryQueueForBatch(next) && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+            var next = entry;
+            while (next is not null)
             {
+                if (TryQueueForBatch(next) || !await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+                {
+                    break;
+                }
+
                 try
                 {
                     next = await HandleAsync(next, stopping, drained).ConfigureAwait(false);
@@ -102,16 +110,20 @@ internal sealed class Dispatcher(
             {
                 group.Handlers.Release();
             }
+
             foreach (var entry in successors.Where(entry => !TryQueueForBatch(entry)))
             {
                 // This fails only if the consumer is stopping. It then releases the entry.
-                await _ready.Writer.WriteAsync(entry, stopping).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                var queuing = _ready.Writer.WriteAsync(entry, stopping).AsTask();
+                await queuing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
 
-    /// <summary>Handles the waiting entries together or, if that fails, one at a time. Returns the next entry of each key.</summary>
-    private async Task<List<InFlightEntry>> HandleBatchAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
+    /// <summary>Handles the waiting entries together or, if that fails, one at a time.</summary>
+    /// <returns>The next entry of each key.</returns>
+    private async Task<List<InFlightEntry>> HandleBatchAsync(
+        BatchQueue queue, CancellationToken stopping, CancellationToken drained)
     {
         List<InFlightEntry> batch = [];
         List<InFlightEntry> firstOfEachKey = [];
@@ -119,10 +131,11 @@ internal sealed class Dispatcher(
         {
             firstOfEachKey.Add(first);
             batch.Add(first);
-            batch.AddRange(ParkedBehind(first, queue, group.Options.MaxBatchedEvents - batch.Count));
+            var parked = _order.Behind(first, group.Options.MaxBatchedEvents - batch.Count);
+            batch.AddRange(parked.TakeWhile(entry => BatchQueueOf(entry) == queue));
         }
-        var isHandled = batch.Count > 1 && await processor.TryProcessBatchAsync(batch, stopping, drained).ConfigureAwait(false);
-        batch.ForEach(entry => entry.WasInBatch = true);
+
+        var isHandled = await TryHandleTogetherAsync(batch, stopping, drained).ConfigureAwait(false);
 
         List<InFlightEntry> successors = [];
         foreach (var first in firstOfEachKey)
@@ -134,25 +147,48 @@ internal sealed class Dispatcher(
                     ? await AcknowledgeAsync(next).ConfigureAwait(false)
                     : await HandleAsync(next, stopping, drained).ConfigureAwait(false);
             }
+
             if (next is not null)
             {
                 successors.Add(next);
             }
         }
+
         return successors;
     }
 
-    /// <summary>Returns the entries with the same key that can follow an entry in its batch. They stay parked.</summary>
-    private List<InFlightEntry> ParkedBehind(InFlightEntry first, BatchQueue queue, int maxCount)
+    private async Task<bool> TryHandleTogetherAsync(
+        List<InFlightEntry> batch, CancellationToken stopping, CancellationToken drained)
     {
-        lock (_lock)
+        foreach (var entry in batch)
         {
-            return first.HasTurn ? [.. _parked[first.Key!].Take(maxCount).TakeWhile(entry => BatchQueueOf(entry) == queue)] : [];
+            entry.WasInBatch = true;
+            entry.State = EntryState.Running;
         }
+
+        if (batch.Count == 1)
+        {
+            batch[0].State = EntryState.Queued;
+            return false;
+        }
+
+        if (await processor.TryProcessBatchAsync(batch, stopping, drained).ConfigureAwait(false))
+        {
+            return true;
+        }
+
+        foreach (var entry in batch)
+        {
+            // The handler may have changed the object.
+            entry.Value = null;
+            entry.State = EntryState.Queued;
+        }
+
+        return false;
     }
 
     private BatchQueue? BatchQueueOf(InFlightEntry entry)
-        => _batchQueues.Count > 0 && processor.BatchRouteOf(entry) is { } route ? _batchQueues[route.EventName] : null;
+        => _batchQueues.Count > 0 && processor.Routes.BatchRouteOf(entry) is { } route ? _batchQueues[route.EventName] : null;
 
     private bool TryQueueForBatch(InFlightEntry entry)
     {
@@ -169,85 +205,58 @@ internal sealed class Dispatcher(
         return waiting.IsCompletedSuccessfully;
     }
 
-    private async ValueTask<InFlightEntry?> AcknowledgeAsync(InFlightEntry entry)
+    /// <summary>Handles one entry.</summary>
+    /// <returns>The next entry with the same key; null if there is none, or if this entry must be retried first.</returns>
+    private async ValueTask<InFlightEntry?> HandleAsync(
+        InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
     {
-        await acknowledger.AddAsync(entry).ConfigureAwait(false);
-        return Next(entry);
-    }
+        entry.State = EntryState.Running;
+        inFlight.EndWait(entry);
 
-    /// <summary>
-    /// Handles one entry. Returns the next entry with the same key, or null if there is none or if this entry must be retried first.
-    /// </summary>
-    private async ValueTask<InFlightEntry?> HandleAsync(InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
-    {
-        var outcome = EntryOutcome.Failed;
+        Decision decision;
         try
         {
-            entry.HasStarted = true;
-            inFlight.EndWait(entry);
-            outcome = await processor.ProcessAsync(entry, stopping, drained).ConfigureAwait(false);
+            decision = await processor.ProcessAsync(entry, stopping, drained).ConfigureAwait(false);
         }
         catch (Exception e)
         {
-            // The worker must continue with other entries.
+            // The worker must continue with other entries. This delivery has no result, so it counts like a crash.
             group.Logger.LogError(e, "Unexpected failure while handling entry {EntryId} of {Stream}.", entry.Id, group.Stream);
+            decision = new Decision(EntryOutcome.Failed, entry.Attempts, group.Options.RetryDelay);
         }
-        switch (outcome)
+
+        switch (decision.Outcome)
         {
             case EntryOutcome.Handled or EntryOutcome.Skipped:
                 return await AcknowledgeAsync(entry).ConfigureAwait(false);
-            case EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred:
-                retries.Add(entry, outcome);
-                group.Signal(ConsumerSignal.RetryScheduled);
-                return null;
+
+            case EntryOutcome.DeadLettered:
+                return Finish(entry, ConsumerSignal.DeadLettered);
+
+            case EntryOutcome.Postponed:
+                return Finish(entry, ConsumerSignal.Postponed);
+
             case EntryOutcome.Cancelled:
                 // The consumer is stopping. It then releases the entry, so that this delivery does not count.
-                entry.HasStarted = false;
+                entry.State = EntryState.Queued;
                 return null;
+
             default:
-                inFlight.Remove(entry);
-                group.Signal(outcome == EntryOutcome.DeadLettered ? ConsumerSignal.DeadLettered : ConsumerSignal.Postponed);
-                return Next(entry);
-        }
-    }
-
-    private bool IsItsTurn(InFlightEntry entry)
-    {
-        entry.Key ??= processor.KeyOf(entry);
-        if (entry.Key is null)
-        {
-            return true;
-        }
-        lock (_lock)
-        {
-            if (_parked.TryGetValue(entry.Key, out var parked))
-            {
-                parked.Enqueue(entry);
-                return false;
-            }
-            _parked.Add(entry.Key, new Queue<InFlightEntry>(0));
-            entry.HasTurn = true;
-        }
-        return true;
-    }
-
-    private InFlightEntry? Next(InFlightEntry entry)
-    {
-        if (!entry.HasTurn)
-        {
-            return null;
-        }
-        entry.HasTurn = false;
-        InFlightEntry? next;
-        lock (_lock)
-        {
-            if (!_parked[entry.Key!].TryDequeue(out next))
-            {
-                _parked.Remove(entry.Key!);
+                retry(entry, decision);
                 return null;
-            }
-            next.HasTurn = true;
         }
-        return next;
+    }
+
+    private async ValueTask<InFlightEntry?> AcknowledgeAsync(InFlightEntry entry)
+    {
+        await acknowledger.AddAsync(entry).ConfigureAwait(false);
+        return _order.PassTurn(entry);
+    }
+
+    private InFlightEntry? Finish(InFlightEntry entry, ConsumerSignal signal)
+    {
+        inFlight.Remove(entry);
+        group.Signal(signal);
+        return _order.PassTurn(entry);
     }
 }

@@ -21,25 +21,35 @@ internal sealed class DueEvents(GroupContext group, WakeUps wakeUps)
     {
         while (!stopping.IsCancellationRequested)
         {
-            var (isEarlier, sleep) = (wakeUps.Next(WakeUps.Schedule), s_maxSleep);
+            var announced = wakeUps.Next(WakeUps.Schedule);
+            var sleep = s_maxSleep;
             try
             {
-                await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                var untilNext = (long)await group.Deployment.EvaluateAsync(s_appendDue, _keys, [], stopping).ConfigureAwait(false);
-                sleep = untilNext < 0 || untilNext > s_maxSleep.TotalMilliseconds ? s_maxSleep : TimeSpan.FromMilliseconds(untilNext);
+                sleep = await AppendAsync(stopping).ConfigureAwait(false);
                 group.Clear(Work);
+
                 // Each group gets here when an event is due, even if another group has appended the event.
                 wakeUps.Wake(WakeUps.Entries);
             }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
-            {
-                group.Report(Work, e);
-            }
-            catch (Exception)
+            catch (Exception) when (stopping.IsCancellationRequested)
             {
                 return;
             }
-            await isEarlier.WaitAsync(sleep, group.Clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            catch (Exception e)
+            {
+                group.Report(Work, e);
+            }
+
+            await group.SleepAsync(announced, sleep, stopping).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Appends the events that are due, and returns the time until the next call.</summary>
+    private async Task<TimeSpan> AppendAsync(CancellationToken stopping)
+    {
+        await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        var untilNext = (long)await group.Deployment.EvaluateAsync(s_appendDue, _keys, [], stopping).ConfigureAwait(false);
+        var isSoon = untilNext >= 0 && untilNext <= s_maxSleep.TotalMilliseconds;
+        return isSoon ? TimeSpan.FromMilliseconds(untilNext) : s_maxSleep;
     }
 }

@@ -6,12 +6,10 @@ internal enum EntryOutcome
     /// <summary>The handler succeeded. The consumer group must acknowledge the entry.</summary>
     Handled,
 
-    /// <summary>
-    /// The entry is not meant for this group, or a failover has lost the event. No handler was called.
-    /// </summary>
+    /// <summary>The entry is not meant for this group, or a failover has lost it. No handler was called.</summary>
     Skipped,
 
-    /// <summary>The event has failed. The entry will be retried. Only this outcome counts against the event.</summary>
+    /// <summary>The event has failed. The entry will be retried, and the failure counts.</summary>
     Failed,
 
     /// <summary>Redis or its replicas were unavailable. The entry will be retried.</summary>
@@ -22,6 +20,9 @@ internal enum EntryOutcome
 
     /// <summary>The handler was cancelled. The entry stays pending for another instance.</summary>
     Cancelled,
+
+    /// <summary>The handler has failed for the last time. The delivery continues with the give-up handler.</summary>
+    GivenUp,
 
     /// <summary>The entry was moved to the dead letters, which also acknowledges it.</summary>
     DeadLettered,

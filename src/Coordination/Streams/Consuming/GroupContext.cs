@@ -7,7 +7,12 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>The options, connections and helpers that all parts of a consumer share.</summary>
 internal sealed record GroupContext(
-    RedisDeployment Deployment, StreamPart Part, string Consumer, ConsumerGroupOptions Options, TimeProvider Clock, ILogger Logger)
+    RedisDeployment Deployment,
+    StreamPart Part,
+    string Consumer,
+    ConsumerGroupOptions Options,
+    TimeProvider Clock,
+    ILogger Logger)
 {
     /// <summary>Gets the primary that has the stream.</summary>
     public RedisPrimary Primary => Deployment.PrimaryOf(Part.Key);
@@ -57,74 +62,94 @@ internal sealed record GroupContext(
 
     public TagList Tags { get; } = StreamMetrics.Tags(Part, Options.Group);
 
-    /// <summary>
-    /// Runs a script on the primary. In a topic with partitions, the script fails if another instance has taken over the partition.
-    /// </summary>
+    /// <summary>Gets the first keys of most scripts: the stream, and the attempts of the group's entries.</summary>
+    public RedisKey[] Keys => [Stream, StreamKeys.AttemptsOf(Stream, Name)];
+
+    /// <summary>Runs a script on the primary.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> EvaluateAsync(
         RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
-        => PartitionFence.EvaluateAsync(Fence, script, keys, arguments,
-            (script, keys, arguments) => Primary.EvaluateAsync(script, keys, arguments, cancellationToken));
+    {
+        return PartitionFence.EvaluateAsync(Fence, script, keys, arguments, SendAsync);
 
-    /// <summary>
-    /// Runs a script on the stream through a dedicated connection. In a topic with partitions, the script fails if another instance has
-    /// taken over the partition.
-    /// </summary>
+        ValueTask<RedisResult> SendAsync(RedisScript fenced, RedisKey[] allKeys, RedisValue[] allArguments)
+            => Primary.EvaluateAsync(fenced, allKeys, allArguments, cancellationToken);
+    }
+
+    /// <summary>Runs a script through a dedicated connection.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
     public Task<RedisResult> EvaluateAsync(
-        DedicatedConnection connection, RedisScript script, RedisValue[] arguments, params RedisKey[] otherKeys)
-        => PartitionFence.EvaluateAsync(Fence, script, [Stream, .. otherKeys], arguments, async (script, keys, arguments) =>
+        DedicatedConnection connection, RedisScript script, RedisKey[] keys, RedisValue[] arguments)
+    {
+        return PartitionFence.EvaluateAsync(Fence, script, keys, arguments, SendAsync).AsTask();
+
+        async ValueTask<RedisResult> SendAsync(RedisScript fenced, RedisKey[] allKeys, RedisValue[] allArguments)
         {
-            script = Primary.Guarded(script);
+            var guarded = Primary.Guarded(fenced);
             try
             {
-                return await script.SendHashAsync(connection.Database, keys, arguments).ConfigureAwait(false);
+                return await guarded.SendHashAsync(connection.Database, allKeys, allArguments).ConfigureAwait(false);
             }
             catch (RedisServerException e) when (RedisScript.IsUnknown(e))
             {
-                return await script.SendTextAsync(connection.Database, keys, arguments).ConfigureAwait(false);
+                return await guarded.SendTextAsync(connection.Database, allKeys, allArguments).ConfigureAwait(false);
             }
-        }).AsTask();
+        }
+    }
+
+    /// <inheritdoc cref="GroupLimits.AcquireAsync(CancellationToken)"/>
+    public ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
+        => Limits?.AcquireAsync(cancellationToken) ?? default;
+
+    /// <summary>Waits for a wake-up message, a timeout or a cancellation, and never throws.</summary>
+    public async Task SleepAsync(Task wakeUp, TimeSpan timeout, CancellationToken cancellationToken)
+        => await wakeUp.WaitAsync(timeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Returns the connection for acknowledgements; see <see cref="GroupConnections"/>.</summary>
     public ValueTask<DedicatedConnection> CommandsAsync(CancellationToken cancellationToken)
         => Connections.GetAsync(Primary, mustBeNew: false, cancellationToken);
 
-    public void Report(string work, Exception failure, LogLevel? level = null) => Failures.Report(Part, work, failure, level);
+    public void Report(string work, Exception failure, LogLevel? level = null)
+        => Failures.Report(Part, work, failure, level);
 
     public void Signal(ConsumerSignal signal) => OnSignal?.Invoke(signal);
 
     public void Clear(string work) => Failures.Clear(Part, work);
 
-    /// <summary>
-    /// Runs <paramref name="work"/> every third of MinIdle. One renewal can therefore fail without other instances claiming entries that
-    /// are still being handled.
-    /// </summary>
-    /// <param name="name">The name under which failures of this work are reported to <see cref="GroupFailures"/>.</param>
-    /// <param name="work">The work to repeat.</param>
+    /// <summary>Repeats work every third of MinIdle, so that one run can fail without a takeover.</summary>
+    /// <param name="name">The name under which failures are reported to <see cref="GroupFailures"/>.</param>
+    /// <param name="workAsync">The work to repeat.</param>
     /// <param name="until">A token that ends the repetition.</param>
-    /// <param name="alsoInStandby">true to run the work in a standby region too; false if the work writes to Redis.</param>
-    public Task RepeatAsync(string name, Func<Task> work, CancellationToken until, bool alsoInStandby = false)
-        => Loop.EveryAsync(Options.MinIdle / 3, Clock, async () =>
+    /// <param name="alsoInStandby">true to run the work in a standby region too; false if it writes to Redis.</param>
+    public Task RepeatAsync(
+        string name, Func<CancellationToken, Task> workAsync, CancellationToken until, bool alsoInStandby = false)
+    {
+        return Loop.EveryAsync(Options.MinIdle / 3, Clock, RunAsync, e => Report(name, e), until);
+
+        async Task RunAsync()
         {
             if (!alsoInStandby)
             {
                 await Primary.WaitUntilActiveAsync(until).ConfigureAwait(false);
             }
-            await work().ConfigureAwait(false);
+
+            await workAsync(until).ConfigureAwait(false);
             Clear(name);
-        }, e => Report(name, e), until);
+        }
+    }
 
     /// <summary>Logs and counts entries that were deleted before the group had finished them.</summary>
     public void ReportDeleted(string[] ids)
     {
-        if (ids.Length > 0)
+        if (ids.Length == 0)
         {
-            StreamMetrics.Vanished.Add(ids.Length, Tags);
-            Logger.LogError(
-                "{Count} entries of {Stream} were deleted before group {Group} had handled them: {EntryIds}",
-                ids.Length, Stream, Options.Group, string.Join(' ', ids));
+            return;
         }
+
+        StreamMetrics.Vanished.Add(ids.Length, Tags);
+        Logger.LogError(
+            "{Count} entries of {Stream} were deleted before group {Group} had handled them: {EntryIds}",
+            ids.Length, Stream, Options.Group, string.Join(' ', ids));
     }
 }

@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>The entries that this instance has received and not finished yet.</summary>
+/// <summary>The entries that this instance has received and not finished yet. Safe for concurrent use.</summary>
 internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 {
     private readonly Lock _lock = new();
@@ -13,16 +13,19 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 
     private bool HasRoom => ReadSize.HasRoom(_waitingBytes, _entries.Count, maxCount);
 
-    /// <summary>
-    /// Waits while there are too many entries, or those that are waiting for a handler use half of <see cref="ReadSize.MaxBytes"/>. Do not
-    /// call this method before a retry, because only the retry may make room.
-    /// </summary>
+    /// <summary>Waits while there are too many entries, or while those that wait for a handler are too large.</summary>
+    /// <remarks>Do not call this method before a retry, because only the retry may make room.</remarks>
     public Task WaitForRoomAsync(CancellationToken cancellationToken)
     {
         lock (_lock)
         {
-            return HasRoom ? Task.CompletedTask
-                : (_roomMade ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task.WaitAsync(cancellationToken);
+            if (HasRoom)
+            {
+                return Task.CompletedTask;
+            }
+
+            _roomMade ??= new(TaskCreationOptions.RunContinuationsAsynchronously);
+            return _roomMade.Task.WaitAsync(cancellationToken);
         }
     }
 
@@ -38,7 +41,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         }
     }
 
-    /// <summary>Stops counting the size of an entry, because its handler is starting or the entry was removed.</summary>
+    /// <summary>Stops counting the size of an entry, because it no longer waits for a handler.</summary>
     public void EndWait(InFlightEntry entry)
     {
         lock (_lock)
@@ -55,43 +58,42 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 
     /// <summary>Adds entries that are not in flight yet, and returns them.</summary>
     /// <remarks>
-    /// Call this method for a whole batch before any of its entries waits for a handler. Only added entries are refreshed in Redis, so
-    /// other instances would claim the rest.
+    /// Call this method for a whole read before any of its entries waits for a handler. Only added entries are
+    /// refreshed in Redis, so other instances would claim the rest.
     /// </remarks>
     /// <param name="replies">The delivered entries.</param>
-    /// <param name="verifiedBy">The value for <see cref="InFlightEntry.VerifiedBy"/>.</param>
-    public List<InFlightEntry> Add(StreamEntryReply[] replies, DedicatedConnection? verifiedBy = null)
+    /// <param name="readFrom">The dedicated connection that has delivered them; null for the shared one.</param>
+    public List<InFlightEntry> Add(StreamEntryReply[] replies, DedicatedConnection? readFrom = null)
     {
         var added = new List<InFlightEntry>(replies.Length);
         var now = clock.GetTimestamp();
+        var bytes = 0L;
         lock (_lock)
         {
             foreach (var reply in replies)
             {
-                if (!_entries.TryGetValue(reply.Id, out var entry) || !entry.Is(reply))
+                if (TryAdd(reply, readFrom, now) is { } entry)
                 {
-                    // If another entry had this id, it was lost in a failover. Its handler may still be running.
-                    _entries[reply.Id] = entry = new InFlightEntry(reply, verifiedBy, now);
+                    entry.WaitingBytes = ReadSize.Measure(entry.Fields);
+                    bytes += entry.WaitingBytes;
+                    added.Add(entry);
                 }
-                else if (entry.TryUnschedule())
-                {
-                    // The entry was waiting for its retry, but was claimed before the delay had ended. Treat this delivery as the retry.
-                    entry.Redeliver(reply, now);
-                }
-                else
-                {
-                    continue;
-                }
-                entry.WaitingBytes = ReadSize.Measure(entry.Fields);
-                _waitingBytes += entry.WaitingBytes;
-                added.Add(entry);
             }
-            if (verifiedBy is not null)
-            {
-                added.ForEach(entry => entry.LastOfBatch = added[^1]);
-            }
-            _readSize.Learn(added.Sum(e => e.WaitingBytes), added.Count);
+
+            _waitingBytes += bytes;
+            _readSize.Learn(bytes, added.Count);
         }
+
+        if (readFrom is not null && added.Count > 0)
+        {
+            var read = new FirstRead(added[^1]);
+            foreach (var entry in added)
+            {
+                // Only an entry without earlier attempts has this instance.
+                entry.FirstRead = ReferenceEquals(entry.Attempts, Attempts.First) ? read : null;
+            }
+        }
+
         return added;
     }
 
@@ -101,10 +103,11 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         {
             foreach (var entry in entries)
             {
-                if (_entries.TryGetValue(entry.Id, out var current) && ReferenceEquals(current, entry))
+                if (_entries.GetValueOrDefault(entry.Id) == entry)
                 {
                     _entries.Remove(entry.Id);
                 }
+
                 EndWait(entry);
             }
         }
@@ -115,7 +118,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     {
         lock (_lock)
         {
-            return [.. ids.Where(id => !_entries.ContainsKey(id)).Select(id => (RedisValue)id)];
+            return [.. ids.Where(id => !_entries.ContainsKey(id))];
         }
     }
 
@@ -125,5 +128,26 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         {
             return [.. _entries.Values];
         }
+    }
+
+    /// <summary>Returns the entry to dispatch; null if it is already queued or running.</summary>
+    private InFlightEntry? TryAdd(StreamEntryReply reply, DedicatedConnection? readFrom, long now)
+    {
+        if (!_entries.TryGetValue(reply.Id, out var entry) || !entry.Is(reply))
+        {
+            // If another entry had this id, it was lost in a failover. Its handler may still be running.
+            entry = new InFlightEntry(reply, readFrom, now);
+            _entries[reply.Id] = entry;
+            return entry;
+        }
+
+        if (!entry.TryBeginRetry())
+        {
+            return null;
+        }
+
+        // The entry was claimed before its delay had ended. This delivery is the retry.
+        entry.Redeliver(reply, now);
+        return entry;
     }
 }

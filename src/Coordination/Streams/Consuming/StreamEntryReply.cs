@@ -3,29 +3,28 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>A stream entry in a Redis reply.</summary>
-internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, long DeliveryCount)
+/// <param name="Id">The entry id.</param>
+/// <param name="Fields">The fields.</param>
+/// <param name="Attempts">The attempts of a claimed entry; null for a new one.</param>
+internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, Attempts? Attempts = null)
 {
-    /// <summary>Parses <c>[[id, [name, value, ...]], ...]</c>.</summary>
-    public static StreamEntryReply[] ParseAll(RedisResult entries, long[]? deliveryCounts = null)
-    {
-        if (entries.IsNull)
-        {
-            return [];
-        }
-        var parsed = new StreamEntryReply[entries.Length];
-        for (var i = 0; i < parsed.Length; i++)
-        {
-            var pairs = entries[i][1];
-            var fields = new NameValueEntry[pairs.Length / 2];
-            for (var f = 0; f < fields.Length; f++)
-            {
-                fields[f] = new NameValueEntry((RedisValue)pairs[2 * f], (RedisValue)pairs[(2 * f) + 1]);
-            }
-            parsed[i] = new StreamEntryReply((string)entries[i][0]!, StreamFields.Unpack(fields), deliveryCounts?[i] ?? 1);
-        }
-        return parsed;
-    }
+    /// <summary>Parses a list of <c>[id, [name, value, ...]]</c>. See <c>with-attempts.lua</c> for claimed entries.</summary>
+    public static StreamEntryReply[] ParseAll(RedisResult entries)
+        => entries.IsNull ? [] : Array.ConvertAll((RedisResult[])entries!, Parse);
 
     public static StreamEntryReply[] From(StreamEntry[] entries)
-        => Array.ConvertAll(entries, e => new StreamEntryReply((string)e.Id!, StreamFields.Unpack(e.Values), 1));
+        => Array.ConvertAll(entries, entry => new StreamEntryReply(entry.Id!, StreamFields.Unpack(entry.Values)));
+
+    private static StreamEntryReply Parse(RedisResult entry)
+    {
+        var pairs = entry[1];
+        var fields = new NameValueEntry[pairs.Length / 2];
+        for (var i = 0; i < fields.Length; i++)
+        {
+            fields[i] = new NameValueEntry((RedisValue)pairs[2 * i], (RedisValue)pairs[(2 * i) + 1]);
+        }
+
+        var attempts = entry.Length > 2 ? Attempts.Parse((long)entry[2], (RedisValue)entry[3]) : null;
+        return new StreamEntryReply((string)entry[0]!, StreamFields.Unpack(fields), attempts);
+    }
 }

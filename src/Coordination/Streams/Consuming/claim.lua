@@ -1,8 +1,9 @@
 -- Delivers pending entries again. XREADGROUP with an id cannot select entries, and does not return their delivery counts.
--- KEYS: stream. ARGV: group, consumer, 1 to claim the entries of other consumers too, entry ids.
--- Returns {ids of entries that exist but are no longer pending, entries, ids of deleted entries, delivery counts}.
+-- KEYS: stream, attempts. ARGV: group, consumer, 1 to claim the entries of other consumers too, entry ids.
+-- Returns {ids of entries that exist but are no longer pending, entries, ids of deleted entries}.
 --@include entry-ids
-local dropped, entries, deleted, counts = {}, {}, {}, {}
+--@include with-attempts
+local dropped, entries, deleted = {}, {}, {}
 local function is_delivered(id)
   for _, group in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
     local info = fields_of(group)
@@ -15,14 +16,15 @@ for i = 4, #ARGV do
   local pending = redis.call('XPENDING', KEYS[1], ARGV[1], id, id, 1)[1]
   if not pending then
     if redis.call('XRANGE', KEYS[1], id, id)[1] and is_delivered(id) then dropped[#dropped + 1] = id end
+    redis.call('HDEL', KEYS[2], id)
   elseif pending[2] == ARGV[2] or ARGV[3] == '1' then
-    local claimed = redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, id)
-    if claimed[1] then
-      entries[#entries + 1] = claimed[1]
-      counts[#counts + 1] = pending[4] + 1
+    local claimed = redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, id)[1]
+    if claimed then
+      entries[#entries + 1] = with_attempts(claimed, pending[4] + 1)
     else
       deleted[#deleted + 1] = id
+      redis.call('HDEL', KEYS[2], id)
     end
   end
 end
-return { dropped, entries, deleted, counts }
+return { dropped, entries, deleted }

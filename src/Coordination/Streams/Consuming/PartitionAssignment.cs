@@ -1,9 +1,10 @@
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
 
-/// <summary>Consumes this instance's share of the partitions of a topic.</summary>
+/// <summary>Determines this instance's share of the partitions, and holds their leases.</summary>
 /// <remarks>
 /// <para>
 /// A group has no leader. Each instance regularly runs a script that renews its membership. If instances have joined or left, the script
@@ -24,23 +25,36 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="failures">The failures of this instance.</param>
 /// <param name="clock">The clock for the leases and the membership.</param>
 /// <param name="logger">The logger for partitions that this instance takes over or loses.</param>
-internal sealed class PartitionedConsumer(
-    RedisDeployment deployment, EventStream stream, ConsumerGroupOptions options, string consumer,
-    Func<int, PartitionFence, CancellationToken, Task> consumeAsync, GroupFailures failures, TimeProvider clock, ILogger logger)
+internal sealed class PartitionAssignment(
+    RedisDeployment deployment,
+    EventStream stream,
+    ConsumerGroupOptions options,
+    string consumer,
+    Func<int, PartitionFence, CancellationToken, Task> consumeAsync,
+    GroupFailures failures,
+    TimeProvider clock,
+    ILogger logger)
 {
     private const string Dividing = "determine its partitions";
     private const string Acquiring = "acquire a partition";
 
     private static readonly TimeSpan s_leaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly RedisScript s_divide = RedisScript.Load<PartitionedConsumer>("divide-partitions", repeatable: true);
+    private static readonly RedisScript s_divide = RedisScript.Load<PartitionAssignment>("divide-partitions", repeatable: true);
 
     // The interval is a third of MinIdle, so that two renewals can fail. It is at most 5 s, because a new instance receives partitions only
     // after the others have renewed their membership.
     private readonly TimeSpan _interval = TimeSpan.FromSeconds(Math.Min(options.MinIdle.TotalSeconds / 3, 5));
     private readonly string _instance = Guid.NewGuid().ToString("N");
     private readonly Dictionary<int, Share> _shares = [];
-    private readonly LeaseOptions _lease = new() { Ttl = options.MinIdle, WaitTimeout = Timeout.InfiniteTimeSpan, EvenIfFull = true };
+    private readonly StreamPart _whole = StreamPart.Whole(stream.Name);
+
+    private readonly LeaseOptions _lease = new()
+    {
+        Ttl = options.MinIdle,
+        WaitTimeout = Timeout.InfiniteTimeSpan,
+        EvenIfFull = true,
+    };
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -54,13 +68,14 @@ internal sealed class PartitionedConsumer(
                 {
                     // A standby region does not consume events.
                     await deployment.PrimaryOf(stream.Name).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                    AssignPartitions(await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false), leases);
-                    failures.Clear(StreamPart.Whole(stream.Name), Dividing);
+                    var share = await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false);
+                    AssignPartitions(share, leases);
+                    failures.Clear(_whole, Dividing);
                 }
                 catch (Exception e) when (!stopping.IsCancellationRequested)
                 {
                     // The instance keeps its partitions as long as it can renew their leases.
-                    failures.Report(StreamPart.Whole(stream.Name), Dividing, e);
+                    failures.Report(_whole, Dividing, e);
                 }
                 await WaitAsync(stopping).ConfigureAwait(false);
             }
@@ -83,9 +98,12 @@ internal sealed class PartitionedConsumer(
 
     /// <summary>Renews or ends the membership of this instance. Returns the numbers of its partitions.</summary>
     private async Task<int[]> RenewMembershipAsync(bool leaving, CancellationToken cancellationToken)
-        => (int[])(await deployment.EvaluateAsync(s_divide, [StreamKeys.MembersOf(stream.Name, options.Group)],
-            [_instance, consumer, stream.Parts.Count, (long)options.MinIdle.TotalMilliseconds, leaving], cancellationToken)
-                .ConfigureAwait(false))!;
+    {
+        var key = StreamKeys.MembersOf(stream.Name, options.Group);
+        RedisValue[] arguments = [_instance, consumer, stream.Parts.Count, (long)options.MinIdle.TotalMilliseconds, leaving];
+        var share = await deployment.EvaluateAsync(s_divide, [key], arguments, cancellationToken).ConfigureAwait(false);
+        return (int[])share!;
+    }
 
     /// <summary>Starts consuming partitions that are new in this instance's share, and stops those that are no longer part of it.</summary>
     private void AssignPartitions(int[] share, RedisLeaseProvider leases)
@@ -105,7 +123,8 @@ internal sealed class PartitionedConsumer(
         foreach (var number in share.Where(n => !_shares.ContainsKey(n)))
         {
             var end = new CancellationTokenSource();
-            _shares.Add(number, new Share(end, Background.Run(() => ConsumePartitionAsync(number, leases, end.Token))));
+            var consuming = Background.Run(() => KeepPartitionAsync(number, leases, end.Token));
+            _shares.Add(number, new Share(end, consuming));
         }
     }
 
@@ -116,48 +135,60 @@ internal sealed class PartitionedConsumer(
     {
         using var waitEnded = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         var due = Task.Delay(_interval, clock, waitEnded.Token);
-        await Task.WhenAny([due, .. _shares.Values.Where(s => !s.Consuming.IsCompleted).Select(s => s.Consuming)]).ConfigureAwait(false);
+        var running = _shares.Values.Select(share => share.Consuming).Where(task => !task.IsCompleted);
+        await Task.WhenAny([due, .. running]).ConfigureAwait(false);
         await waitEnded.CancelAsync().ConfigureAwait(false);
     }
 
-    /// <summary>
-    /// Repeatedly acquires the lease of a partition and consumes the partition, until <paramref name="end"/> is cancelled.
-    /// </summary>
-    private async Task ConsumePartitionAsync(int number, RedisLeaseProvider leases, CancellationToken end)
+    /// <summary>Consumes a partition until the token is cancelled, and acquires its lease again if it is lost.</summary>
+    private async Task KeepPartitionAsync(int number, RedisLeaseProvider leases, CancellationToken end)
     {
-        var tag = stream.Layout.Tags[number];
-        var tags = StreamMetrics.Tags(StreamPart.Whole(stream.Name), options.Group);
-        await Loop.KeepRunningAsync(s_pause, clock, async () =>
+        var part = stream.Parts[number];
+        await Loop.KeepRunningAsync(
+            s_pause,
+            clock,
+            () => ConsumeWithLeaseAsync(number, leases, end),
+            e => failures.Report(part, Acquiring, e),
+            end).ConfigureAwait(false);
+        failures.Clear(part, Acquiring);
+    }
+
+    private async Task ConsumeWithLeaseAsync(int number, RedisLeaseProvider leases, CancellationToken end)
+    {
+        var part = stream.Parts[number];
+        var name = StreamKeys.PartitionLockOf(stream.Name, options.Group, stream.Layout.Tags[number]);
+        var lease = await leases.AcquireAsync(name, _lease, end).ConfigureAwait(false);
+        await using var leaseScope = lease.ConfigureAwait(false);
+        failures.Clear(part, Acquiring);
+
+        var fence = new PartitionFence(StreamKeys.FenceOf(part.Key, options.Group), lease);
+        await using var losing = lease.LostToken.Register(fence.Lose).ConfigureAwait(false);
+        using var stopping = CancellationTokenSource.CreateLinkedTokenSource(end, fence.Lost);
+        logger.LogInformation(
+            "Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, stream.Name);
+
+        var tags = StreamMetrics.Tags(_whole, options.Group);
+        StreamMetrics.Partitions.Add(1, tags);
+        try
         {
-            var lease = await leases.AcquireAsync(StreamKeys.PartitionLockOf(stream.Name, options.Group, tag), _lease, end)
-                .ConfigureAwait(false);
-            await using var leaseScope = lease.ConfigureAwait(false);
-            failures.Clear(stream.Parts[number], Acquiring);
-            var fence = new PartitionFence(StreamKeys.FenceOf(stream.Parts[number].Key, options.Group), lease);
-            var losing = lease.LostToken.Register(fence.Lose);
-            await using var losingScope = losing.ConfigureAwait(false);
-            using var stopping = CancellationTokenSource.CreateLinkedTokenSource(end, fence.Lost);
-            logger.LogInformation("Group {Group} takes over partition {Partition} of {Stream}.", options.Group, number, stream.Name);
-            StreamMetrics.Partitions.Add(1, tags);
-            try
-            {
-                await consumeAsync(number, fence, stopping.Token).ConfigureAwait(false);
-            }
-            finally
-            {
-                StreamMetrics.Partitions.Add(-1, tags);
-            }
-            if (fence.Lost.IsCancellationRequested)
-            {
-                logger.LogWarning("Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, stream.Name);
-            }
-            if (fence.WasRefused)
-            {
-                // Another instance has a higher fencing token, although this one held the lease. Wait before the next attempt.
-                await Task.Delay(s_pause, clock, end).ConfigureAwait(false);
-            }
-        }, e => failures.Report(stream.Parts[number], Acquiring, e), end).ConfigureAwait(false);
-        failures.Clear(stream.Parts[number], Acquiring);
+            await consumeAsync(number, fence, stopping.Token).ConfigureAwait(false);
+        }
+        finally
+        {
+            StreamMetrics.Partitions.Add(-1, tags);
+        }
+
+        if (fence.Lost.IsCancellationRequested)
+        {
+            logger.LogWarning(
+                "Group {Group} has lost partition {Partition} of {Stream}.", options.Group, number, stream.Name);
+        }
+
+        if (fence.WasRefused)
+        {
+            // Another instance has a higher fencing token, although this one held the lease.
+            await Task.Delay(s_pause, clock, end).ConfigureAwait(false);
+        }
     }
 
     private async Task LeaveAsync()
@@ -169,7 +200,8 @@ internal sealed class PartitionedConsumer(
         }
         catch (Exception e)
         {
-            logger.LogDebug(e, "Could not leave group {Group} of {Stream}. The other instances notice this after the minimum idle time.",
+            logger.LogDebug(
+                e, "Could not leave group {Group} of {Stream}. The other instances notice this after MinIdle.",
                 options.Group, stream.Name);
         }
     }

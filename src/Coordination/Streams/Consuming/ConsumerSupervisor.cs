@@ -1,0 +1,128 @@
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Decides when this instance consumes a partition. It alone starts and stops the <see cref="EntryPipeline"/>.</summary>
+/// <remarks>
+/// One token stops the pipeline: at a shutdown, a pause, a restart, or the loss of the partition. It therefore covers
+/// reads, retries and takeovers alike. Scheduled events are still appended, because other groups need them too.
+/// </remarks>
+internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, EventProcessor> createProcessor)
+{
+    private const string Work = "read its state";
+
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(500);
+    private static readonly RedisValue[] s_fields = ["paused", "epoch"];
+
+    private readonly WakeUps _wakeUps = new(group);
+    private readonly string _key = StreamKeys.StateOf(group.Stream, group.Options.Group);
+
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        StreamMetrics.Begin(group.Tags);
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        var background = Task.WhenAll(
+            group.RepeatAsync("measure its lag", SampleAsync, ending.Token, alsoInStandby: true),
+            _wakeUps.RunAsync(ending.Token),
+            new DueEvents(group, _wakeUps).RunAsync(ending.Token));
+        try
+        {
+            while (group.Fence is not { IsLost: true })
+            {
+                if (await WaitForChangeAsync(running: null, stopping).ConfigureAwait(false) is not { } epoch)
+                {
+                    break;
+                }
+
+                await ConsumeAsync(group with { Epoch = epoch }, stopping).ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            await ending.CancelAsync().ConfigureAwait(false);
+            await background.ConfigureAwait(false);
+            group.Failures.Clear(group.Part);
+            StreamMetrics.Forget(group.Part, group.Options.Group);
+        }
+    }
+
+    private Task SampleAsync(CancellationToken cancellationToken)
+        => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, cancellationToken);
+
+    /// <summary>Runs a pipeline for one epoch, until the state of the group changes or the reader ends.</summary>
+    private async Task ConsumeAsync(GroupContext inEpoch, CancellationToken stopping)
+    {
+        using var running = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        using var pipeline = new EntryPipeline(inEpoch, createProcessor(inEpoch), _wakeUps);
+        var changed = WaitForChangeAsync(inEpoch.Epoch, running.Token);
+        var reading = pipeline.Start(running.Token);
+
+        await Task.WhenAny(changed, reading).ConfigureAwait(false);
+
+        await running.CancelAsync().ConfigureAwait(false);
+        await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await pipeline.DrainAsync().ConfigureAwait(false);
+        await Task.WhenAll(changed, reading).ConfigureAwait(false);
+    }
+
+    /// <summary>Waits until another epoch must run, and returns it. Null stands for a pause or a cancellation.</summary>
+    private async Task<long?> WaitForChangeAsync(long? running, CancellationToken cancellationToken)
+    {
+        while (!cancellationToken.IsCancellationRequested)
+        {
+            var announced = _wakeUps.Next(WakeUps.State);
+            var sleep = s_pollInterval;
+            try
+            {
+                var wanted = await ReadEpochAsync(cancellationToken).ConfigureAwait(false);
+                group.Clear(Work);
+                if (wanted != running)
+                {
+                    LogChange(running, wanted);
+                    return wanted;
+                }
+            }
+            catch (Exception) when (cancellationToken.IsCancellationRequested)
+            {
+                break;
+            }
+            catch (Exception e)
+            {
+                group.Report(Work, e);
+                sleep = s_retryPause;
+            }
+
+            await group.SleepAsync(announced, sleep, cancellationToken).ConfigureAwait(false);
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the epoch that must run; null if the group is paused. A standby region waits here.</summary>
+    private async Task<long?> ReadEpochAsync(CancellationToken cancellationToken)
+    {
+        await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
+        var state = await group.Deployment.RunAsync(
+            _key,
+            database => database.HashGetAsync(_key, s_fields, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+
+        var isPaused = !state[0].IsNull;
+        return isPaused ? null : (long)state[1];
+    }
+
+    private void LogChange(long? running, long? wanted)
+    {
+        if (running is null)
+        {
+            group.Logger.LogDebug("Group {Group} of {Stream} was started.", group.Options.Group, group.Stream);
+            return;
+        }
+
+        var change = wanted is null ? "paused" : "restarted";
+        group.Logger.LogInformation("Group {Group} of {Stream} was {Change}.", group.Options.Group, group.Stream, change);
+    }
+}

@@ -1,0 +1,83 @@
+using System.Diagnostics;
+using System.Diagnostics.Metrics;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Creates the spans and metrics of handlers. Safe for concurrent use.</summary>
+internal sealed class HandlerTelemetry(GroupContext group)
+{
+    // To add a metric, create its instrument here and use it in Record.
+    private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
+        "messaging.process.duration", "Duration of processing operation.");
+
+    private static readonly Counter<long> s_handled = CoordinationDiagnostics.Meter.CreateCounter<long>(
+        "redis.stream.handled", "{message}", "Deliveries, by outcome.");
+
+    public static ActivityContext ProducerOf(InFlightEntry entry)
+    {
+        var parent = entry.Field(StreamFields.RawTraceParent);
+        var state = entry.Field(StreamFields.RawTraceState);
+        return ActivityContext.TryParse(parent, state, isRemote: true, out var producer) ? producer : default;
+    }
+
+    /// <summary>Starts the span of a delivery. It is a child of the producer's span, so that an order has one trace.</summary>
+    public Activity? Start(InFlightEntry entry)
+    {
+        if (!CoordinationDiagnostics.ActivitySource.HasListeners())
+        {
+            return null;
+        }
+
+        var activity = Start(ProducerOf(entry), [entry]);
+        activity?.SetTag("messaging.message.id", (string?)entry.EventId);
+        activity?.SetTag("redis.stream.entry_id", entry.Id);
+        activity?.SetTag("redis.stream.delivery_count", entry.Attempts.Counted);
+        return activity;
+    }
+
+    /// <summary>Starts the span of a batch. It has many producers, so it begins its own trace.</summary>
+    public Activity? Start(List<InFlightEntry> batch)
+        => Start(parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
+
+    public void Record(EntryOutcome outcome, int count, long started, Activity? activity)
+    {
+        var name = NameOf(outcome);
+        var tags = group.Tags;
+        tags.Add("redis.stream.outcome", name);
+        s_handled.Add(count, tags);
+        s_duration.Record(group.Clock.GetElapsedTime(started).TotalSeconds, tags);
+        activity?.SetTag("redis.stream.outcome", name);
+    }
+
+    /// <summary>Records the time between an event and the first call of its handler.</summary>
+    public void RecordDelay(Delivery delivery, DateTimeOffset startedAt)
+    {
+        var delay = startedAt - delivery.Context.OccurredAt;
+        StreamMetrics.DeliveryDuration.Record(Math.Max(0, delay.TotalSeconds), group.Tags);
+    }
+
+    private static string NameOf(EntryOutcome outcome) => outcome switch
+    {
+        EntryOutcome.Handled => "handled",
+        EntryOutcome.Skipped => "skipped",
+        EntryOutcome.Cancelled => "cancelled",
+        EntryOutcome.DeadLettered => "dead_lettered",
+        EntryOutcome.Postponed or EntryOutcome.Deferred => "postponed",
+        EntryOutcome.Interrupted => "interrupted",
+        _ => "failed",
+    };
+
+    private Activity? Start(ActivityContext parent, List<InFlightEntry> entries)
+    {
+        // The OpenTelemetry conventions require a link to each producer.
+        var links = entries.Select(ProducerOf)
+            .Where(producer => producer != default)
+            .Select(producer => new ActivityLink(producer));
+        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            ActivityKind.Consumer, parent, group.Tags, links, name: $"process {group.Part.Stream}");
+        activity?.SetTag("messaging.operation.type", "process");
+        activity?.SetTag("messaging.operation.name", "XREADGROUP");
+        activity?.SetTag("messaging.client.id", group.Consumer);
+        return activity;
+    }
+}
