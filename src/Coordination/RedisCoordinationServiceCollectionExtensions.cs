@@ -100,6 +100,7 @@ public static class RedisCoordinationServiceCollectionExtensions
         Watch(Create<StreamMaintenance>);
         Add(Create<InstanceReporter>);
         Watch(services => services.GetRequiredService<InstanceReporter>());
+        Watch(Create<IndexSweeper>);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
         return builder;
 

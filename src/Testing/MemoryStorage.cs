@@ -9,6 +9,9 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
         => state.CallAsync(() => state.ValueOf(key), cancellationToken);
 
+    public Task<TimeSpan?> TimeToLiveAsync(string key)
+        => state.CallAsync(() => state.Records.GetValueOrDefault(key).ExpiresAt - state.Now, CancellationToken.None);
+
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
         var isReplyLost = false;
@@ -39,6 +42,10 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
             return (descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order)).Take(count).ToArray();
         }, cancellationToken);
 
+    public IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken)
+        => state.Read(() => state.Records.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)).ToList())
+            .Chunk(200).ToAsyncEnumerable();
+
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
     {
         state.Change(() => state.EnsureLayout(layout, store));
@@ -61,9 +68,14 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         return state.RunTransactionsTwice && commit.IsFirstRun ? new([nameof(state.RunTransactionsTwice)]) : new(
         [
             .. commit.Reads.Where(read => state.ValueOf(read.Key).Version != read.Value).Select(read => read.Key),
+            .. commit.Shapes.Where(check => HasOtherShape(check.Key, check.Value)).Select(check => check.Key),
             .. commit.FreeLocks.Where(name => state.Leases.Of(LeaseKeys.Of(name).Lease!).Any()),
+            .. commit.AbsentWithLock.Where(check => state.ValueOf(check.Value).Value is not null).Select(check => check.Key),
         ]);
     }
+
+    private bool HasOtherShape(string key, string shape)
+        => StoredRecord.Parse(key, state.ValueOf(key).Value) is { } stored && stored.Shape != shape;
 
     private bool Changes(Commit commit, Type type)
         => (records.Find(type) is { } record
@@ -77,12 +89,16 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         {
             case Change.Write { Stored.Value: null }:
                 state.Records.Remove(change.Key);
+                state.Hashes.Remove(change.Key);
                 break;
             case Change.Write write when HashField.Parse(write.Key) is { } field:
                 state.Set(field, write.Stored);
                 break;
             case Change.Expire expiry:
                 state.Expire(expiry.Key, expiry.TimeToLive);
+                break;
+            case Change.Write { KeepsTimeToLive: true } write when state.ValueOf(write.Key).Value is not null:
+                state.Records[write.Key] = (write.Stored, state.Records[write.Key].ExpiresAt);
                 break;
             case Change.Write write:
                 var expires = write.TimeToLive < DateTimeOffset.MaxValue - state.Now;

@@ -60,7 +60,17 @@ public abstract class TestHosts : IAsyncLifetime
         Connect(builder);
         var host = builder.Build();
         _hosts.Add(host);
-        await host.StartAsync();
+        try
+        {
+            await host.StartAsync();
+        }
+        catch
+        {
+            // A host that has not started cannot stop.
+            _hosts.Remove(host);
+            host.Dispose();
+            throw;
+        }
         return host;
     }
 
