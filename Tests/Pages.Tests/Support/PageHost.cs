@@ -63,11 +63,10 @@ internal sealed class PageHost : IAsyncDisposable
         builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("ann"))
             .AddPolicy("viewers", policy => policy.RequireClaim(ClaimTypes.Name, "ann", "vic"));
         var coordination = builder.AddRedisCoordination();
-        coordination.Partition("orders", 4).Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails);
+        coordination.Partition("orders", 4).Record<Purchase>().Event<MailRequested>(mail => mail.OrderId, options => options.Stream = mails);
         coordination
             .AddHandler<MailRequested, MailHandler>("mailers", group => group.RetryDelay = group.MaxRetryDelay = TimeSpan.FromHours(1))
             .AddHandler<OrderPlaced, Idle>("payments").AddHandler<OrderPlaced, Idle>("sales")
-            .ConfigureRecord<Purchase>(record => record.Partitions = new("orders", 4))
             .AddRecurringJob<Report>("reports/leap-day", "0 0 29 2 *");
         configure?.Invoke(builder.Services);
         var host = new PageHost(builder.Build(), servers);
