@@ -14,8 +14,9 @@ public sealed class RedisAccessRules
     private const string MarkHashes = "+type +hget +hset +pexpire +persist +zadd +zrem +zrange +zrank +zscore +zcard +zcount";
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
-    private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers";
-    private const string Groups = "+xreadgroup +xack +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy";
+    private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
+        + "+xack +zlexcount";
+    private const string Groups = "+xreadgroup +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "

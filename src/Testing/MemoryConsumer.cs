@@ -28,9 +28,9 @@ internal sealed class MemoryConsumer(
     /// <summary>Gets a value indicating whether only one instance at a time reads each partition.</summary>
     public bool IsPartitioned => stream.Parts.Count > 1;
 
-    public int MaxPending => options.MaxPending;
+    public bool IsFair => routes[0].HasFairnessKey;
 
-    public int MaxBatchedEvents => options.MaxBatchedEvents;
+    public ConsumerGroupOptions Options => options;
 
     private StoredStream Stored => state.StreamOf(stream.Name);
 
@@ -89,7 +89,6 @@ internal sealed class MemoryConsumer(
 
     public void Start(StoredGroup group, OpenEntry open)
     {
-        open.HasStarted = true;
         open.IsRunning = true;
         var work = new RunningWork(state, options.HandlerTimeout);
         var earlierFaults = open.ProvokedFaults;
@@ -250,6 +249,7 @@ internal sealed class MemoryConsumer(
         OccurredAt = StreamFields.OccurredAtOf(open.Entry.Id, open.Entry.Fields),
         DeliveryCount = open.Deliveries,
         Headers = StreamFields.HeadersOf(open.Entry.Fields),
+        FairnessKey = IsFair ? open.Entry.FairnessKey : null,
         Group = options.Group,
         Epoch = open.Epoch,
         Stream = open.Entry.Key,
@@ -342,6 +342,7 @@ internal sealed class MemoryConsumer(
 
         // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
         open.RetryAt = state.Now + decision.Delay;
+        Stored.Groups.GetValueOrDefault(options.Group)?.Hold(open, decision.Scope);
         if (open.OrderingKey is { IsValueCreated: false })
         {
             // The key could not be determined. The retry tries again.

@@ -44,10 +44,14 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(() =>
     {
         var found = Find(stream, group);
+        found?.HeldUntil = default;
         if (found is { IsPaused: true })
         {
             found.IsPaused = false;
-            found.Open.ForEach(open => open.RetryAt = default);
+            foreach (var open in found.Open.Where(open => open.IsPending))
+            {
+                open.RetryAt = default;
+            }
         }
         return found is not null;
     }, cancellationToken);
@@ -97,6 +101,78 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
             return new ErasedEvents(handled.Count, search.Found - handled.Count);
         }, cancellationToken);
     }
+
+    public Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
+        string stream, string group, int count = 10, CancellationToken cancellationToken = default)
+    {
+        OptionRange.Check(count, 1, 1000);
+        return state.CallAsync<IReadOnlyList<KeyBacklog>>(List, cancellationToken);
+
+        List<KeyBacklog> List()
+        {
+            if (Find(stream, group) is not { } found)
+            {
+                return [];
+            }
+
+            var counts = SortedEntriesOf(found).CountBy(open => open.Entry.FairnessKey).ToDictionary();
+            var paused = found.Keys.Paused;
+            var backlogs = counts.Keys.Union(paused)
+                .Select(key => new KeyBacklog(key, counts.GetValueOrDefault(key), paused.Contains(key)));
+            return KeyBacklog.Select(backlogs, count);
+        }
+    }
+
+    public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    {
+        KeyBacklog.Validate(key);
+        return state.CallAsync(() => Find(stream, group)?.Keys.Paused.Add(key) is not null, cancellationToken);
+    }
+
+    public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    {
+        KeyBacklog.Validate(key);
+        return state.CallAsync(Resume, cancellationToken);
+
+        bool Resume()
+        {
+            var found = Find(stream, group);
+            found?.Keys.Resume(key);
+            return found is not null;
+        }
+    }
+
+    public async Task<long> DeleteBacklogAsync(
+        string stream, string group, string key, CancellationToken cancellationToken = default)
+    {
+        KeyBacklog.Validate(key);
+        var deleted = await state.CallAsync(Delete, cancellationToken).ConfigureAwait(false);
+        foreach (var open in deleted.Where(open => open.IsRepeated))
+        {
+            var entry = open.Entry;
+            var eventId = StreamFields.Find(entry.Fields, StreamFields.RawEventId).ToString();
+            var keys = StreamKeys.MarksOf(stream, entry.Key, group, open.Epoch, entry.EventName, eventId);
+            await new Marks(marks, keys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        return deleted.Count;
+
+        HashSet<OpenEntry> Delete()
+        {
+            if (Find(stream, group) is not { } found)
+            {
+                return [];
+            }
+
+            var waiting = SortedEntriesOf(found).Where(open => open.Entry.FairnessKey == key && !open.IsRunning).ToHashSet();
+            found.Open.RemoveAll(waiting.Contains);
+            return waiting;
+        }
+    }
+
+    // Only a group whose handlers have a fairness key sorts its entries by key.
+    private static List<OpenEntry> SortedEntriesOf(StoredGroup group)
+        => group.Consumers.Exists(consumer => consumer.IsFair) ? group.Open : [];
 
     private Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
     {

@@ -19,9 +19,7 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
     public Lazy<string?>? OrderingKey { get; set; }
 
-    public bool IsPending => ReadNumber > 0;
-
-    public bool HasStarted { get; set; }
+    public bool IsPending => ReadNumber > 0 || IsRunning;
 
     public bool IsRunning { get; set; }
 
@@ -64,6 +62,11 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public bool IsPaused { get; set; }
 
+    /// <summary>Gets or sets the time until which a handler has asked the whole group to wait.</summary>
+    public DateTimeOffset HeldUntil { get; set; }
+
+    public KeyTurns Keys { get; } = new(state);
+
     /// <summary>Gets the unfinished entries, oldest first.</summary>
     public List<OpenEntry> Open { get; } = [];
 
@@ -77,8 +80,34 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     // Every entry that can start does so at once, unless the host of its consumer is still starting.
     public bool IsBusy => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
 
-    public IEnumerable<DateTimeOffset> Deadlines => Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines)
-        .Concat(HasReader && !IsPaused ? Open.Select(open => open.RetryAt).Where(at => at > state.Now) : []);
+    public IEnumerable<DateTimeOffset> Deadlines
+    {
+        get
+        {
+            var ofHandlers = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
+            if (!HasReader || IsPaused)
+            {
+                return ofHandlers;
+            }
+
+            var waits = Open.SelectMany(open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
+            return ofHandlers.Concat(waits.Where(at => at > state.Now));
+        }
+    }
+
+    /// <summary>Makes other events wait as long as an entry.</summary>
+    public void Hold(OpenEntry open, RetryScope scope)
+    {
+        if (scope == RetryScope.FairnessKey)
+        {
+            Keys.Hold(open.Entry.FairnessKey, open.RetryAt);
+        }
+
+        if (scope == RetryScope.Group && open.RetryAt > HeldUntil)
+        {
+            HeldUntil = open.RetryAt;
+        }
+    }
 
     public void Add(StoredEntry entry)
     {
@@ -101,10 +130,17 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public void StartDueWork()
     {
-        if (Open.Count == 0 || IsPaused || !HasReader)
+        if (Open.Count == 0 || IsPaused || !HasReader || HeldUntil > state.Now)
         {
             return;
         }
+
+        if (Consumers.Exists(consumer => consumer.IsReading && consumer.IsFair))
+        {
+            Keys.StartDueWork(this);
+            return;
+        }
+
         Read();
         var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
             .GroupBy(open => (open.Reader!, open.Entry.Key));
@@ -140,7 +176,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
         => [.. backlog.GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
             .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
-            .Take(reader.MaxBatchedEvents)];
+            .Take(reader.Options.MaxBatchedEvents)];
 
     /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
     private void Read()
@@ -148,7 +184,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         List<Backlog> backlogs = [];
         foreach (var open in Open.Where(open => open.Reader is not null))
         {
-            BacklogOf(open.Reader!, open).Add(open);
+            BacklogOf(open.Reader!, open).Count++;
         }
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
@@ -161,7 +197,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 open.Reader = next;
                 open.ReadNumber = ++_reads;
                 open.OrderingKey = null;
-                BacklogOf(next, open).Add(open);
+                BacklogOf(next, open).Count++;
             }
         }
 
@@ -177,18 +213,11 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    /// <summary>Measures the entries that one consumer has read from one partition.</summary>
+    /// <summary>Counts the entries that one consumer has read from one partition.</summary>
     private sealed record Backlog(MemoryConsumer Reader, string Key)
     {
-        private int _count;
-        private long _waitingBytes;
+        public int Count { get; set; }
 
-        public bool HasRoom => ReadSize.HasRoom(_waitingBytes, _count, Reader.MaxPending);
-
-        public void Add(OpenEntry open)
-        {
-            _count++;
-            _waitingBytes += open.HasStarted ? 0 : open.Entry.Size;
-        }
+        public bool HasRoom => Count < Reader.Options.MaxPending;
     }
 }

@@ -12,7 +12,7 @@ internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Field
 {
     public string EventName { get; } = StreamFields.Find(Fields, StreamFields.RawEventType)!;
 
-    public long Size { get; } = ReadSize.Measure(Fields);
+    public string FairnessKey { get; } = StreamFields.Find(Fields, StreamFields.RawFairnessKey).ToString();
 }
 
 /// <summary>A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.</summary>

@@ -35,6 +35,17 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
+    public async Task Fairness_keys_apply_each_event_once_and_in_the_order_of_its_key()
+    {
+        await using var one = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
+        await using var other = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
+
+        await FairCredits.PublishAsync(one, 12);
+
+        await FairCredits.AssertHandledAsync(one, 12);
+    }
+
+    [Fact]
     public async Task Named_writes_and_the_final_commit_take_effect_once_in_any_partition()
     {
         ConcurrentQueue<bool> commits = [];

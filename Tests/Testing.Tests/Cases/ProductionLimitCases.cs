@@ -87,15 +87,21 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Large_events_behind_a_failing_key_stop_all_keys()
+    public async Task Large_events_behind_a_failing_key_stop_no_other_key_and_keep_their_order()
     {
+        var large = new string('x', 200_000);
         FailFirstEvent();
-        await StartStuckAsync(events => events.OrderingKey = credited => $"{credited.Amount}");
+        await StartStuckAsync(events => events.OrderingKey = credited => $"{credited.AccountId.Length}", group =>
+        {
+            group.RetryDelay = group.MaxRetryDelay = s_brief;
+            group.MaxDeliveries = int.MaxValue;
+        });
 
-        await PublishAsync([.. Enumerable.Repeat(new Credited(new string('x', 200_000), 1), 30), new("bob", 2)]);
+        await PublishAsync([.. Enumerable.Range(1, 30).Select(amount => new Credited(large, amount)), new("bob", 0)]);
 
-        await SoonAsync(async () => Assert.True(await Groups.DescribeAsync(Stream, "bank") is { Pending: > 10, Lag: > 0 }));
-        Assert.DoesNotContain(2, Amounts);
+        await SoonAsync(() => Assert.Equal([0, 1], Amounts.Distinct().Order()));
+        OnEvent = (_, _, _) => Task.CompletedTask;
+        await SoonAsync(() => Assert.Equal(Enumerable.Range(2, 29).Select(amount => (long)amount), Amounts.Where(amount => amount > 1)));
     }
 
     [Fact]

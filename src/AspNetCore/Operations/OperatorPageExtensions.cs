@@ -59,6 +59,7 @@ public static class OperatorPageExtensions
         Query("locks", queries.LocksAsync);
         Query("servers", queries.ServersAsync);
         Act<GroupRequest>("groups", actions.ChangeGroupAsync);
+        Act<KeyRequest>("keys", actions.ChangeKeyAsync);
         Act<DeadLetterRequest>("dead-letters", actions.ChangeDeadLettersAsync);
         Act<RetryRequest>("events", actions.RetryAsync);
         Act<TimerRequest>("timers", actions.ChangeTimerAsync);

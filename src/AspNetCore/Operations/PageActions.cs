@@ -6,6 +6,8 @@ namespace AspireRedis.AspNetCore.Operations;
 
 internal sealed record GroupRequest(string Stream, string Group);
 
+internal sealed record KeyRequest(string Stream, string Group, string Key);
+
 internal sealed record RetryRequest(string Stream, string Group, string Id);
 
 /// <summary>Selects a timer. The event id tells it apart from a later timer with the same key.</summary>
@@ -38,6 +40,24 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
             "resume" => scope.Groups.ResumeAsync(stream, request.Group, cancellationToken),
             _ => throw PageProblem.NotFound("The action must be pause or resume."),
         }).ConfigureAwait(false), $"The stream '{stream}' has no group '{request.Group}'.");
+    }
+
+    public async Task<object> ChangeKeyAsync(string action, KeyRequest request, CancellationToken cancellationToken)
+    {
+        DemandAction(action, "pause", "resume", "delete");
+        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var stream = scope.KnownStream(request.Stream);
+        if (action == "delete")
+        {
+            var count = await scope.Groups.DeleteBacklogAsync(stream, request.Group, request.Key, cancellationToken)
+                .ConfigureAwait(false);
+            return new { Count = count };
+        }
+
+        var changing = action == "pause"
+            ? scope.Groups.PauseKeyAsync(stream, request.Group, request.Key, cancellationToken)
+            : scope.Groups.ResumeKeyAsync(stream, request.Group, request.Key, cancellationToken);
+        return One(await changing.ConfigureAwait(false), $"The stream '{stream}' has no group '{request.Group}'.");
     }
 
     public async Task<object> RetryAsync(string action, RetryRequest request, CancellationToken cancellationToken)

@@ -10,6 +10,7 @@ namespace AspireRedis.AspNetCore.Operations;
 internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions options)
 {
     private const int MaxEvents = 50;
+    private const int MaxKeys = 10;
     private const int MaxExamined = 5_000;
     private const int MaxExaminedLength = 8_000_000;
     private const int MaxFields = 500;
@@ -123,7 +124,14 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
             // Another program may have created a group with a name that this library does not accept.
             var groups = await Task.WhenAll(names.Where(group => !string.IsNullOrWhiteSpace(group))
                 .Select(group => consumers.DescribeAsync(name, group, cancellationToken))).ConfigureAwait(false);
-            return new { name, length, dead, scheduled, Groups = groups.OfType<ConsumerGroupStatus>() };
+            List<object> backlogs = [];
+            foreach (var group in groups.OfType<ConsumerGroupStatus>().Select(status => status.Group))
+            {
+                var keys = await consumers.ListBacklogsAsync(name, group, MaxKeys, cancellationToken).ConfigureAwait(false);
+                backlogs.AddRange(keys.Select(key => new { group, key.Key, key.Count, key.IsPaused }));
+            }
+
+            return new { name, length, dead, scheduled, Groups = groups.OfType<ConsumerGroupStatus>(), backlogs };
         }
         catch (Exception e) when (PageGate.IsOfRedis(e))
         {

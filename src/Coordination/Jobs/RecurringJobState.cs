@@ -92,8 +92,11 @@ internal sealed class RecurringJobState
             }
             abandoned.Crashes++;
             End(abandoned.Token, new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."), options, now);
-            abandoned.RetryAt = now;
+
+            // The time of the crash is unknown. If the next occurrence is overdue too, no instance has run for long.
+            abandoned.RetryAt = options.Missed == MissedOccurrences.Skip && NextRun() < now ? NextRun() : now;
         }
+        SkipLateRetry(options, now);
         Open ??= TakeNext(options, now);
         if (Open is null || now < Open.RetryAt + (Open.FailedOn == instance ? s_headStart : TimeSpan.Zero))
         {
@@ -134,6 +137,20 @@ internal sealed class RecurringJobState
     }
 
     private CronSchedule Schedule() => new(Cron, TimeZone, IdOf(Name, Argument));
+
+    private void SkipLateRetry(RecurringJobOptions options, DateTimeOffset now)
+    {
+        if (options.Missed != MissedOccurrences.Skip || Open is not { Token: 0, IsRequested: false } open)
+        {
+            return;
+        }
+
+        if (now - open.RetryAt > options.OverdueAfter + (open.FailedOn is null ? TimeSpan.Zero : s_headStart))
+        {
+            Add(new(open.Occurrence, now, RecurringJobOutcome.Skipped, Error: "The next attempt did not start in time."));
+            Open = null;
+        }
+    }
 
     private OpenOccurrence? TakeNext(RecurringJobOptions options, DateTimeOffset now)
     {

@@ -175,7 +175,9 @@ internal sealed class ConsumerGroup(
                 Connections = _connections,
                 Failures = Failures,
                 OnSignal = OnSignal,
-                IsOrdered = Array.Exists(routes, route => route.OrderingKeyOf is not null),
+                AllParts = stream.Parts,
+                IsFair = routes[0].HasFairnessKey,
+                IsOrdered = !routes[0].HasFairnessKey && Array.Exists(routes, route => route.OrderingKeyOf is not null),
             };
             return new ConsumerSupervisor(group, CreateProcessor).RunAsync(until);
         }

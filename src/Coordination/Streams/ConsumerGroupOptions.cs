@@ -55,6 +55,18 @@ public class ConsumerGroupOptions
     public double? MaxGroupRate { get; set; }
 
     /// <summary>
+    /// Gets or sets the maximum number of handlers that run concurrently for one fairness key in all instances, up to
+    /// 10,000. The default is null, which means a quarter of <see cref="MaxConcurrency"/>, and at least 1.
+    /// </summary>
+    public int? MaxKeyConcurrency { get; set; }
+
+    /// <summary>
+    /// Gets or sets the maximum number of handlers that start per second for one fairness key in all instances, from
+    /// 0.001 to 1,000,000. Retries count too. The default is null, for no limit.
+    /// </summary>
+    public double? MaxKeyRate { get; set; }
+
+    /// <summary>
     /// Gets or sets the maximum time that a read waits for entries before it is repeated. New entries are returned immediately. Reads of
     /// partitions do not block. Default 5 s, at most 1 h.
     /// </summary>
@@ -124,11 +136,17 @@ public class ConsumerGroupOptions
     /// <summary>
     /// Gets or sets the number of unfinished entries at which an instance stops reading. These include entries that wait for a retry, or
     /// for an earlier entry with the same ordering key. Each partition has its own limit. Default 25,000.
+    /// Events with a fairness key wait in Redis instead, so they have no such limit.
     /// </summary>
     public int MaxPending { get; set; } = 25_000;
 
     // The marks of a batch count towards the changes that a transaction may make.
     internal int MaxBatchedEvents => Math.Min(BatchSize, 1000);
+
+    // By default, a key whose handlers hang leaves most workers to the other keys.
+    internal int KeyConcurrency => MaxKeyConcurrency ?? Math.Max(1, MaxConcurrency / 4);
+
+    internal TimeSpan KeyInterval => MaxKeyRate is { } rate ? TimeSpan.FromSeconds(1 / rate) : TimeSpan.Zero;
 
     internal void Validate()
     {
@@ -146,6 +164,8 @@ public class ConsumerGroupOptions
         OptionRange.Check(MaxConcurrency, 1, MaxCount);
         OptionRange.Check(MaxGroupConcurrency ?? 1, 1, ConcurrencyLimit.HighestPermitLimit, nameof(MaxGroupConcurrency));
         OptionRange.Check(MaxGroupRate ?? 1, 0.001, 1_000_000, nameof(MaxGroupRate));
+        OptionRange.Check(MaxKeyConcurrency ?? 1, 1, MaxCount, nameof(MaxKeyConcurrency));
+        OptionRange.Check(MaxKeyRate ?? 1, 0.001, 1_000_000, nameof(MaxKeyRate));
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
         OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));

@@ -14,28 +14,35 @@ internal sealed class ConsumerGroupService : BackgroundService
     private readonly List<IConsumer> _groups = [];
     private readonly IHostApplicationLifetime? _host;
 
-    /// <exception cref="InvalidOperationException">A group has two handlers for one event type.</exception>
+    /// <exception cref="InvalidOperationException">The handlers or options of a group contradict each other.</exception>
     public ConsumerGroupService(IServiceProvider services, IEnumerable<HandlerRegistration> handlers)
     {
         _host = services.GetService<IHostApplicationLifetime>();
-        var (events, scopes) = (services.GetRequiredService<EventTypes>(), services.GetRequiredService<IServiceScopeFactory>());
-        foreach (var group in handlers.GroupBy(handler => (events.Of(handler.Event).Stream, handler.Group)))
+        var events = services.GetRequiredService<EventTypes>();
+        var scopes = services.GetRequiredService<IServiceScopeFactory>();
+        foreach (var group in handlers.GroupBy(handler => handler.Group))
         {
-            if (group.FirstOrDefault(handler => events.Of(handler.Event).Type != handler.Event) is { } derived)
-            {
-                throw new InvalidOperationException($"{derived.Event} is published as its base class. Add a handler for that class.");
-            }
-            if (group.CountBy(handler => handler.Event).FirstOrDefault(type => type.Value > 1).Key is { } twice)
-            {
-                throw new InvalidOperationException($"The consumer group '{group.Key.Group}' has two handlers for {twice}, which would "
-                    + "share the events. Give each handler a group of its own.");
-            }
-            var options = services.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>().Get(group.Key.Group);
-            options.Group = group.Key.Group;
+            var options = services.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>().Get(group.Key);
+            options.Group = group.Key;
             options.Validate();
-            EventRoute[] routes = [.. group.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
-            _groups.Add(services.GetRequiredService<ConsumerFactory>()(group.Key.Stream, routes, options));
+
+            var hasKeyLimits = options.MaxKeyRate is not null || options.MaxKeyConcurrency is not null;
+            if (hasKeyLimits && !group.Any(handler => events.Of(handler.Event).HasFairnessKey))
+            {
+                throw new InvalidOperationException(
+                    $"The consumer group '{group.Key}' has MaxKeyRate or MaxKeyConcurrency, but its events have no "
+                    + "FairnessKey. Set it with ConfigureEvent.");
+            }
+
+            foreach (var stream in group.GroupBy(handler => events.Of(handler.Event).Stream))
+            {
+                ValidateTypes(group.Key, stream, events);
+                EventRoute[] routes = [.. stream.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
+                ValidateFairness(group.Key, routes);
+                _groups.Add(services.GetRequiredService<ConsumerFactory>()(stream.Key, routes, options));
+            }
         }
+
         Registrations = [.. _groups.Select(group => group.Registration)];
     }
 
@@ -53,11 +60,15 @@ internal sealed class ConsumerGroupService : BackgroundService
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // The web server starts last. If its port is in use, the process ends at once, which would interrupt the handlers.
-        using var started = CancellationTokenSource.CreateLinkedTokenSource(_host?.ApplicationStarted ?? new(true), stoppingToken);
+        var applicationStarted = _host?.ApplicationStarted ?? new CancellationToken(canceled: true);
+        using var started = CancellationTokenSource.CreateLinkedTokenSource(applicationStarted, stoppingToken);
         await Task.Delay(Timeout.Infinite, started.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
         // If one group fails, this ends the others, so that the host learns of the failure.
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
-        await Task.WhenAll(_groups.Select(async group =>
+        await Task.WhenAll(_groups.Select(RunAsync)).ConfigureAwait(false);
+
+        async Task RunAsync(IConsumer group)
         {
             try
             {
@@ -67,6 +78,47 @@ internal sealed class ConsumerGroupService : BackgroundService
             {
                 await ending.CancelAsync().ConfigureAwait(false);
             }
-        })).ConfigureAwait(false);
+        }
+    }
+
+    private static void ValidateTypes(string group, IEnumerable<HandlerRegistration> handlers, EventTypes events)
+    {
+        HashSet<Type> seen = [];
+        foreach (var type in handlers.Select(handler => handler.Event))
+        {
+            if (events.Of(type).Type != type)
+            {
+                throw new InvalidOperationException($"{type} is published as its base class. Add a handler for that class.");
+            }
+
+            if (!seen.Add(type))
+            {
+                throw new InvalidOperationException(
+                    $"The consumer group '{group}' has two handlers for {type}, which would share the events. "
+                    + "Give each handler a group of its own.");
+            }
+        }
+    }
+
+    private static void ValidateFairness(string group, EventRoute[] routes)
+    {
+        if (!routes.Any(route => route.HasFairnessKey))
+        {
+            return;
+        }
+
+        if (Array.Find(routes, route => !route.HasFairnessKey) is { } other)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{group}' handles events with a FairnessKey, but '{other.EventName}' in the same "
+                + "stream has none. Their order would be lost. Give all these events a FairnessKey.");
+        }
+
+        if (Array.Find(routes, route => route.IsBatched) is { } batched)
+        {
+            throw new InvalidOperationException(
+                $"The consumer group '{group}' has a batch handler for '{batched.EventName}', which has a FairnessKey. "
+                + "Such events are delivered one at a time, so use an IEventHandler.");
+        }
     }
 }

@@ -41,6 +41,8 @@ public class EventOptions
 
     internal virtual Func<object, string?>? OrderingKeyOf => null;
 
+    internal virtual Func<object, string?>? FairnessKeyOf => null;
+
     internal Dictionary<int, (Type Type, Func<object, object> Upcast)> Upcasts { get; } = [];
 }
 
@@ -59,7 +61,19 @@ public sealed class EventOptions<T> : EventOptions
     /// </remarks>
     public Func<T, string?>? OrderingKey { get; set; }
 
+    /// <summary>
+    /// Gets or sets the function that returns an event's fairness key, such as its tenant. Each group then serves the
+    /// keys in turns, so that the backlog of one key delays no other. The default is null. See docs/tenants.md.
+    /// </summary>
+    /// <remarks>
+    /// A key has 1 to 256 characters, and no control characters. With several partitions, it must equal the partition
+    /// key. An <see cref="OrderingKey"/> then orders the events of one fairness key, across all instances.
+    /// </remarks>
+    public Func<T, string>? FairnessKey { get; set; }
+
     internal Func<T, string>? PartitionKey { get; set; }
+
+    internal override Func<object, string?>? FairnessKeyOf => FairnessKey is { } key ? value => key((T)value) : null;
 
     internal override Func<object, string?>? PartitionKeyOf => PartitionKey is { } key ? value => key((T)value) : null;
 

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using StackExchange.Redis;
 
@@ -10,6 +12,7 @@ internal sealed class EventType
     private readonly Schema _schema;
     private readonly EventEncoding _encoding;
     private readonly Func<object, string?>? _partitionKeyOf;
+    private readonly Func<object, string?>? _fairnessKeyOf;
     private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier;
 
     /// <exception cref="InvalidOperationException">An option is invalid.</exception>
@@ -20,6 +23,7 @@ internal sealed class EventType
         Version = options.Version;
         Stream = stream;
         _partitionKeyOf = options.PartitionKeyOf;
+        _fairnessKeyOf = options.FairnessKeyOf;
         OrderingKeyOf = options.OrderingKeyOf;
         if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
         {
@@ -38,6 +42,8 @@ internal sealed class EventType
     public int Version { get; }
 
     public EventStream Stream { get; }
+
+    public bool HasFairnessKey => _fairnessKeyOf is not null;
 
     /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>
     public Func<object, string?>? OrderingKeyOf { get; }
@@ -61,6 +67,7 @@ internal sealed class EventType
         _schema.CheckFirstValue(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
+        AddFairnessKey(fields, value);
         StreamFields.AddHeaders(fields, headers);
         span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
         _encoding.Encode(value, fields);
@@ -93,6 +100,40 @@ internal sealed class EventType
         catch (Exception e)
         {
             throw new StreamDecodeException($"'{Name}' of version {number} cannot be upcast: {e.Message}");
+        }
+    }
+
+    /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
+    /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
+    private void AddFairnessKey(List<RedisValue> fields, object value)
+    {
+        if (_fairnessKeyOf is null)
+        {
+            return;
+        }
+
+        var key = _fairnessKeyOf(value);
+        if (string.IsNullOrEmpty(key))
+        {
+            throw new ArgumentException($"The FairnessKey of this {Type} is null or empty.", nameof(value));
+        }
+
+        KeyBacklog.Validate(key);
+        if (Stream.Parts.Count > 1 && key != PartitionKeyOf(value))
+        {
+            throw new ArgumentException(
+                $"The FairnessKey of this {Type} differs from its partition key, so its limits would apply in each "
+                + "partition separately. Use the same key for both, or no partitions.",
+                nameof(value));
+        }
+
+        fields.AddRange(StreamFields.RawFairnessKey, key);
+        if (OrderingKeyOf is not null)
+        {
+            // An ordering key can be long, or contain personal data.
+            var orderingKey = OrderingKeyOf(value);
+            var hash = orderingKey is null ? [] : SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey))[..9];
+            fields.AddRange(StreamFields.RawOrderingHash, Convert.ToBase64String(hash));
         }
     }
 }

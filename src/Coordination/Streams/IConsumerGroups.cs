@@ -76,7 +76,38 @@ public interface IConsumerGroups
     /// <param name="count">The maximum number of events, from 1 to 10,000.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
-    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(string stream, int count = 100, CancellationToken cancellationToken = default);
+    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
+        string stream, int count = 100, CancellationToken cancellationToken = default);
+
+    /// <summary>Returns the fairness keys with the most unfinished events, and the paused keys. The largest comes first.</summary>
+    /// <remarks>Only running instances sort events by key, so newer events are missing while the group is stopped.</remarks>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="count">The maximum number of large keys, and of paused keys, from 1 to 1,000.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
+    Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
+        string stream, string group, int count = 10, CancellationToken cancellationToken = default);
+
+    /// <summary>Stops a group from starting the events of a fairness key. Running handlers continue.</summary>
+    /// <param name="stream">The name of the stream.</param>
+    /// <param name="group">The name of the group.</param>
+    /// <param name="key">The fairness key, which need not have events yet.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
+    /// <returns>true if the group exists; otherwise, false.</returns>
+    /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>
+    Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default);
+
+    /// <summary>Ends the pause of a fairness key, and the wait that a handler has asked for the whole key.</summary>
+    /// <inheritdoc cref="PauseKeyAsync"/>
+    Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default);
+
+    /// <summary>Makes a group skip the waiting events of a fairness key, including those that wait for a retry.</summary>
+    /// <remarks>No give-up handler runs, and there are no dead letters. Other groups still get the events.</remarks>
+    /// <inheritdoc cref="PauseKeyAsync" path="/param"/>
+    /// <returns>The number of skipped events, which is too low if a reply was lost.</returns>
+    /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>
+    Task<long> DeleteBacklogAsync(string stream, string group, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes the matching events that every group has handled, for example those with the data of a customer.</summary>
     /// <remarks>
@@ -96,11 +127,12 @@ public interface IConsumerGroups
 /// <param name="Group">The name of the group.</param>
 /// <param name="Lag">
 /// The number of events that have not been delivered yet, including overdue scheduled events; null if Redis does not know it, for example
-/// after entries were deleted.
+/// after entries were deleted. Events with a fairness key also count while they wait for a retry.
 /// </param>
 /// <param name="Pending">The number of events that were delivered but not acknowledged yet.</param>
 /// <param name="OldestPendingAge">
-/// The time since the oldest pending event was appended, by the server's clock; null if no event is pending.
+/// The time since the oldest pending event was appended, by the server's clock; null if no event is pending. Waiting events
+/// with a fairness key count too.
 /// </param>
 /// <param name="Consumers">The number of consumer names in the group, including those of stopped instances.</param>
 /// <param name="DeadLetters">The number of dead letters of the stream, for all groups.</param>

@@ -5,7 +5,7 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Applies each call to all partitions of a stream. The static methods work on one partition.</summary>
-internal sealed class RedisConsumerGroups(
+internal sealed partial class RedisConsumerGroups(
     RedisDeployment deployment,
     EventTypes events,
     DurableWriter writer,
@@ -64,7 +64,10 @@ internal sealed class RedisConsumerGroups(
         var next = epochs.Max() + (exists ? 1 : 0);
         await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
         await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
+        await InEachPartAsync(stream, ResumeKeysAsync, cancellationToken).ConfigureAwait(false);
         return exists;
+
+        Task<long> ResumeKeysAsync(StreamPart part) => DeleteKeysAsync([StreamKeys.KeyHoldsOf(part.Key, group)], cancellationToken);
     }
 
     public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
@@ -288,14 +291,13 @@ internal sealed class RedisConsumerGroups(
             var unfinished = StreamKeys.MarksOf(stream, part.Key, group, epoch, null, eventId: "");
             await Marks.AbandonAllAsync(marks, unfinished, cancellationToken).ConfigureAwait(false);
 
-            RedisKey[] keys = [StreamKeys.AttemptsOf(part.Key, StreamKeys.NameOf(group, epoch))];
-            return await deployment.RunAsync(
-                part.Key,
-                database => database.KeyDeleteAsync(keys, Flags),
-                repeatable: true,
-                cancellationToken).ConfigureAwait(false);
+            var keys = StreamKeys.DataOf(part.Key, StreamKeys.NameOf(group, epoch));
+            return await DeleteKeysAsync(keys, cancellationToken).ConfigureAwait(false);
         }
     }
+
+    private Task<long> DeleteKeysAsync(RedisKey[] keys, CancellationToken cancellationToken)
+        => deployment.RunAsync(keys[0], database => database.KeyDeleteAsync(keys, Flags), repeatable: true, cancellationToken);
 
     private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
     {
@@ -313,7 +315,7 @@ internal sealed class RedisConsumerGroups(
 
         Task<long> RunAsync(StreamPart part)
         {
-            RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key)];
+            RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key), StreamKeys.HoldOf(part.Key, group)];
             return WriteAsync(script, keys, [group, .. arguments, ChannelOf(part)], cancellationToken);
         }
     }

@@ -29,6 +29,12 @@ internal static class StreamFields
     /// <summary>W3C trace state of the producer.</summary>
     public const string TraceState = "tracestate";
 
+    /// <summary>The fairness key of the event.</summary>
+    private const string FairnessKey = "fairness_key";
+
+    /// <summary>Beside a fairness key, a hash of the ordering key; empty if the event's ordering key is null.</summary>
+    private const string OrderingHash = "ordering_hash";
+
     /// <summary>The headers of the event, as a JSON object.</summary>
     private const string Headers = "event_headers";
 
@@ -52,6 +58,8 @@ internal static class StreamFields
     internal static readonly RedisValue RawTraceParent = Raw(TraceParent);
     internal static readonly RedisValue RawTraceState = Raw(TraceState);
     internal static readonly RedisValue RawOnlyFor = Raw(OnlyFor);
+    internal static readonly RedisValue RawFairnessKey = Raw(FairnessKey);
+    internal static readonly RedisValue RawOrderingHash = Raw(OrderingHash);
     internal static readonly RedisValue RawJson = Raw(Json);
     internal static readonly IReadOnlyDictionary<string, string> NoHeaders = ReadOnlyDictionary<string, string>.Empty;
     private static readonly RedisValue s_rawPacked = Raw(Packed);
@@ -89,7 +97,8 @@ internal static class StreamFields
     }
 
     internal static bool IsMetadata(string name)
-        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState or Headers or OnlyFor or Json or Packed;
+        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState
+            or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash;
 
     internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);
 

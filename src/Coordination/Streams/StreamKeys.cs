@@ -41,6 +41,24 @@ internal static partial class StreamKeys
     /// <param name="name">The name of the group in Redis; see <see cref="NameOf"/>.</param>
     public static string AttemptsOf(string stream, string name) => $"{stream}:attempts:{Escape(name)}";
 
+    /// <summary>The key that exists while a handler has asked its whole group to wait.</summary>
+    public static string HoldOf(string stream, string group) => $"{stream}:hold:{Escape(group)}";
+
+    /// <summary>The sorted set with the time before which each fairness key must not start an event.</summary>
+    public static string KeyHoldsOf(string stream, string group) => $"{stream}:keys:holds:{Escape(group)}";
+
+    /// <summary>The keys that end with a group's epoch: its attempts, and the queues of its fairness keys.</summary>
+    /// <inheritdoc cref="AttemptsOf" path="/param"/>
+    public static RedisKey[] DataOf(string stream, string name)
+    {
+        string[] queues = ["unfinished", "ready", "running", "delayed", "turns", "sizes"];
+        return [AttemptsOf(stream, name), .. queues.Select(queue => $"{stream}:keys:{queue}:{Escape(name)}")];
+    }
+
+    /// <summary>The keys of the scripts that include <c>key-queues.lua</c>.</summary>
+    public static RedisKey[] QueuesOf(string stream, string group, long epoch)
+        => [stream, .. DataOf(stream, NameOf(group, epoch)), KeyHoldsOf(stream, group), LargestOf(stream)];
+
     /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
     public static string FailureOf(string stream, string group, string entryId) => $"{stream}:failure:{Escape(group)}:{entryId}";
 

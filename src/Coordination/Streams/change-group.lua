@@ -1,5 +1,5 @@
--- KEYS: stream, state of the group. ARGV: group, operation, the id after which a new group reads (create) or the next epoch (delete),
--- the channel that wakes consumers.
+-- KEYS: stream, state of the group, and except for create: an unused key, the group's hold.
+-- ARGV: group, operation, the id after which a new group reads (create) or the next epoch (delete), the channel that wakes consumers.
 -- The operations are create, delete, pause and resume. Returns 0 if the group already exists (create) or does not exist (all others).
 --@include find-group
 local operation = ARGV[2]
@@ -13,6 +13,7 @@ if operation == 'pause' then
   redis.call('HSET', KEYS[2], 'paused', 1)
 else
   redis.call('HDEL', KEYS[2], 'paused')
+  redis.call('DEL', KEYS[4])
 end
 if operation == 'delete' and tonumber(ARGV[3]) > epoch then
   if info then redis.call('XGROUP', 'DESTROY', KEYS[1], name) end

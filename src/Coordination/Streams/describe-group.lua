@@ -21,12 +21,17 @@ local lag = info['lag'] or -1
 local waiting = #redis.call('XRANGE', KEYS[1], '(' .. info['last-delivered-id'], '+', 'COUNT', 100)
 if waiting < 100 then lag = waiting end
 if lag >= 0 then lag = lag + redis.call('ZCOUNT', KEYS[4], '-inf', server_ms()) end
-local silence = -1
-if lag ~= 0 then
-  for _, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], name)) do
-    local idle = fields_of(consumer)['idle']
-    if silence < 0 or idle < silence then silence = idle end
+-- The entries in the queues of fairness keys are pending for Redis, but no instance has them. See key-queues.lua.
+local pending, consumers, silence = info['pending'], info['consumers'], -1
+for _, reply in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], name)) do
+  local consumer = fields_of(reply)
+  if consumer['name'] == '(backlog)' then
+    if lag >= 0 then lag = lag + consumer['pending'] end
+    pending = pending - consumer['pending']
+    consumers = consumers - 1
   end
+  if silence < 0 or consumer['idle'] < silence then silence = consumer['idle'] end
 end
+if lag == 0 then silence = -1 end
 local is_paused = redis.call('HGET', KEYS[2], 'paused') and 1 or 0
-return { lag, info['pending'], age, info['consumers'], redis.call('XLEN', KEYS[3]), silence, is_paused }
+return { lag, pending, age, consumers, redis.call('XLEN', KEYS[3]), silence, is_paused }

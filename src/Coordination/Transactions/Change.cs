@@ -18,8 +18,8 @@ internal abstract record Change(string Key)
         public bool KeepsTimeToLive { get; init; }
     }
 
-    /// <summary>Appends an event to a stream. The readers of a partition do not block, so a message must wake them.</summary>
-    public sealed record Append(string Key, RedisValue[] Fields, bool IsPartition) : Change(Key);
+    /// <summary>Appends an event to a stream. A message must wake the readers of partitions and of fairness keys.</summary>
+    public sealed record Append(string Key, RedisValue[] Fields, bool WakesReaders) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
     public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay) : Change(Key);

@@ -181,7 +181,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             case Change.Append append:
                 call.Add("XADD", append.Key, ["*", .. append.Fields]);
                 ReportSize(call, append.Key, append.Fields);
-                if (append.IsPartition)
+                if (append.WakesReaders)
                 {
                     call.Add("wake", null, deployment.ChannelPrefix + StreamKeys.ChannelOf(append.Key));
                 }

@@ -268,7 +268,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields, part.Number is not null), type.Stream.Layout);
+        Add(new Change.Append(part.Key, fields, part.Number is not null || type.HasFairnessKey), type.Stream.Layout);
         return fields;
     }
 

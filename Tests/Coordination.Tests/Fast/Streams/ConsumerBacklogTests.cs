@@ -1,5 +1,7 @@
+using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using StackExchange.Redis;
 
@@ -110,6 +112,27 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
             return await client.Groups.DescribeAsync("{overflow}", "g") is { Lag: 0, Pending: 0, DeadLetters: 0 };
         }, "all events are handled");
         Assert.Equal(Events, group.Received.Numbers().Distinct().Count());
+    }
+
+    [Fact]
+    public async Task Event_that_waits_for_its_acknowledgement_keeps_no_payload()
+    {
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var topic = Numbered.Topic("{unacknowledged}");
+        using var handlers = new SemaphoreSlim(1);
+        var group = new GroupContext(client.Deployment, topic.Part, "c", new(), TimeProvider.System, NullLogger.Instance)
+        {
+            Marks = client.MarksOf(topic),
+            Handlers = handlers,
+        };
+        var inFlight = new InFlightEntries(TimeProvider.System, 10);
+        var entry = inFlight.Add([new StreamEntryReply("1-1", topic.Encode(new Numbered(1), "event"))])[0];
+        entry.Value = new Numbered(1);
+
+        await new Acknowledger(group, inFlight).AddAsync(entry);
+
+        Assert.Empty(entry.Fields);
+        Assert.Null(entry.Value);
     }
 
     /// <summary>Fills a server, and waits until a group has handled all its events.</summary>

@@ -1,4 +1,5 @@
 import { act, get } from "./api.js";
+import { confirmed } from "./dialogs.js";
 import { badge, button, h, linkTo, render, table } from "./dom.js";
 import { count, duration, number, seconds, sum } from "./format.js";
 import { jobProblem, readJobs } from "./jobs.js";
@@ -48,7 +49,34 @@ function draw(root, state, others, isComplete) {
       tile("Scheduled", "scheduled", sum(state.streams, stream => stream.scheduled), "due at a later time")),
     h("h2", "Consumer groups"),
     table(["Group", "State", "#Instances", "#Waiting", "#Pending", "#Oldest pending", "Backlog trend", ...state.mayAct ? ["Action"] : []],
-      groups.map(group => rowOf(group, state.mayAct)), "No consumer group was found."));
+      groups.map(group => rowOf(group, state.mayAct)), "No consumer group was found."),
+    keysOf(state));
+}
+
+/** Returns the table of the largest and the paused fairness keys, or nothing if there are none. */
+function keysOf(state) {
+  const backlogs = state.streams.flatMap(stream => (stream.backlogs ?? []).map(backlog => ({ ...backlog, stream: stream.name })));
+  if (backlogs.length === 0) return null;
+  const columns = ["Fairness key", "Group", "State", "#Unfinished", ...state.mayAct ? ["Action"] : []];
+  return [h("h2", "Largest keys"), table(columns, backlogs.map(backlog => keyRowOf(backlog, state.mayAct)))];
+}
+
+function keyRowOf({ stream, group, key, count: size, isPaused }, mayAct) {
+  const selection = { stream, group, key };
+  const name = key || "(no key)";
+  const subject = `${name} in ${group}`;
+  const [verb, action, outcome] = isPaused ? ["Resume", "resume", "resumed"] : ["Pause", "pause", "paused"];
+  const deleteBacklog = async () => {
+    const consequence = `The group ${group} will never handle these events, about ${number(size)} now. This cannot be undone.`;
+    if (await confirmed(`Delete the backlog of ${name}?`, consequence, "Delete")) {
+      await act("keys/delete", selection, `The backlog of ${name} is deleted.`);
+    }
+  };
+  const actions = [
+    button(verb, () => act(`keys/${action}`, selection, `The key ${name} is ${outcome}.`), { subject }), " ",
+    button("Delete backlog", deleteBacklog, { subject, tone: "danger" })];
+  return [JSON.stringify(selection), h("b", name), [group, h("small", stream)],
+    isPaused ? badge("warn", "Paused") : badge("info", "Working"), number(size), ...mayAct ? [actions] : []];
 }
 
 function rowOf(group, mayAct) {

@@ -11,6 +11,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, EventProcessor> createProcessor)
 {
     private const string Work = "read its state";
+    private const CommandFlags Flags = CommandFlags.DemandMaster;
 
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(500);
@@ -18,6 +19,7 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
 
     private readonly WakeUps _wakeUps = new(group);
     private readonly string _key = StreamKeys.StateOf(group.Stream, group.Options.Group);
+    private readonly string _holdKey = StreamKeys.HoldOf(group.Stream, group.Options.Group);
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -100,18 +102,19 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         return null;
     }
 
-    /// <summary>Returns the epoch that must run; null if the group is paused. A standby region waits here.</summary>
+    /// <summary>Updates the hold, and returns the epoch that must run; null if the group is paused.</summary>
     private async Task<long?> ReadEpochAsync(CancellationToken cancellationToken)
     {
         await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
-        var state = await group.Deployment.RunAsync(
-            _key,
-            database => database.HashGetAsync(_key, s_fields, CommandFlags.DemandMaster),
-            repeatable: true,
-            cancellationToken).ConfigureAwait(false);
+        var hold = await ReadAsync(database => database.KeyTimeToLiveAsync(_holdKey, Flags)).ConfigureAwait(false);
+        group.Hold.Set(hold);
 
+        var state = await ReadAsync(database => database.HashGetAsync(_key, s_fields, Flags)).ConfigureAwait(false);
         var isPaused = !state[0].IsNull;
         return isPaused ? null : (long)state[1];
+
+        Task<T> ReadAsync<T>(Func<IDatabase, Task<T>> command)
+            => group.Deployment.RunAsync(_key, command, repeatable: true, cancellationToken);
     }
 
     private void LogChange(long? running, long? wanted)

@@ -99,6 +99,11 @@ internal sealed class Delivery : UnitOfWork
                 "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
                 Context.Group, Context.EntryId, Context.Stream);
         }
+        catch (RetryLaterException e) when (e.Scope == RetryScope.FairnessKey && Context.FairnessKey is null)
+        {
+            throw new InvalidOperationException(
+                "RetryScope.FairnessKey needs an event with a FairnessKey. Set it with ConfigureEvent.", e);
+        }
         if (!HasCommitted)
         {
             // A handler may return normally when it is cancelled, and leave its work unfinished.

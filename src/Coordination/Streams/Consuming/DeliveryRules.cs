@@ -88,6 +88,9 @@ internal readonly record struct Decision(
     /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
     public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.GivenUp or EntryOutcome.DeadLettered;
 
+    /// <summary>Gets the events that must wait for the delay.</summary>
+    public RetryScope Scope => (Failure as RetryLaterException)?.Scope ?? RetryScope.Event;
+
     public bool IsRetry => Outcome is EntryOutcome.Failed or EntryOutcome.Interrupted or EntryOutcome.Deferred;
 
     /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>

@@ -15,9 +15,12 @@ internal sealed class Dispatcher(
     Acknowledger acknowledger,
     Action<InFlightEntry, Decision> retry)
 {
-    // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead.
-    private readonly Channel<InFlightEntry> _ready = Channel.CreateBounded<InFlightEntry>(group.Options.BatchSize);
-    private readonly OrderingQueues _order = new();
+    // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead. The
+    // reader of fairness keys limits itself, and must not wait here, because it also reports the results.
+    private readonly Channel<InFlightEntry> _ready
+        = Channel.CreateBounded<InFlightEntry>(group.IsFair ? group.Options.MaxConcurrency : group.Options.BatchSize);
+
+    private readonly OrderingQueues _order = new(group, inFlight);
 
     private readonly Dictionary<string, BatchQueue> _batchQueues = processor.Routes.All
         .Where(route => route.IsBatched)
@@ -78,6 +81,11 @@ internal sealed class Dispatcher(
             var next = entry;
             while (next is not null)
             {
+                if (!next.IsLoaded)
+                {
+                    await _order.LoadAsync(next, stopping).ConfigureAwait(false);
+                }
+
                 if (TryQueueForBatch(next) || !await TryStartHandlerAsync(stopping).ConfigureAwait(false))
                 {
                     break;
@@ -242,6 +250,7 @@ internal sealed class Dispatcher(
                 return null;
 
             default:
+                _order.UnloadBehind(entry);
                 retry(entry, decision);
                 return null;
         }

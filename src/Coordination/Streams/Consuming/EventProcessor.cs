@@ -40,6 +40,11 @@ internal sealed class EventProcessor(
             decision = await DeadLetterAsync(entry, decision).ConfigureAwait(false);
         }
 
+        if (decision.Scope == RetryScope.Group)
+        {
+            await group.Hold.BeginAsync(group, decision.Delay).ConfigureAwait(false);
+        }
+
         if (decision.IsRetry)
         {
             entry.Attempts = decision.Attempts;
@@ -90,6 +95,11 @@ internal sealed class EventProcessor(
     private async ValueTask<Decision> DeliverAsync(
         InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
     {
+        if (!entry.IsLoaded)
+        {
+            return Interrupt(entry, failure: null);
+        }
+
         try
         {
             var route = await FindRouteAsync(entry, drained).ConfigureAwait(false);
@@ -335,6 +345,12 @@ internal sealed class EventProcessor(
 
     private async ValueTask<Decision> PostponeAsync(InFlightEntry entry)
     {
+        if (group.IsFair)
+        {
+            // The entry returns to the queue of its key, from which any instance can take it.
+            return new Decision(EntryOutcome.Deferred, entry.Attempts.End(), group.Options.MinIdle);
+        }
+
         try
         {
             await _store.ReleaseAsync([entry.Id], idle: TimeSpan.Zero, CancellationToken.None).ConfigureAwait(false);
@@ -375,6 +391,7 @@ internal sealed class EventProcessor(
     private EventContext ContextOf(InFlightEntry entry) => new(entry.EventIdIn(group.Stream)!)
     {
         DeliveryCount = entry.Attempts.Counted,
+        FairnessKey = group.IsFair ? entry.Field(StreamFields.RawFairnessKey).ToString() : null,
         Group = group.Options.Group,
         Epoch = group.Epoch,
         Stream = group.Stream,

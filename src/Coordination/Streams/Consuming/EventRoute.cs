@@ -16,6 +16,8 @@ internal sealed record EventRoute(
     /// <summary>Gets the function that calls an <see cref="IBatchHandler{T}"/>; null if the handler takes single events.</summary>
     public Func<BatchDelivery, CancellationToken, Task>? HandleBatchAsync { get; private init; }
 
+    public bool HasFairnessKey { get; private init; }
+
     public bool IsBatched => HandleBatchAsync is not null;
 
     /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>
@@ -23,7 +25,10 @@ internal sealed record EventRoute(
         where T : class
         where THandler : IEventHandler<T>
     {
-        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes));
+        return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes))
+        {
+            HasFairnessKey = type.HasFairnessKey,
+        };
 
         Task HandleAsync(Delivery delivery, CancellationToken token)
             => RunAsync<THandler>(scopes, delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token));
@@ -37,6 +42,7 @@ internal sealed record EventRoute(
         return new(type.Name, type.Decode, type.OrderingKeyOf, HandleOneAsync, GiveUpOf<T, THandler>(scopes))
         {
             HandleBatchAsync = HandleAsync,
+            HasFairnessKey = type.HasFairnessKey,
         };
 
         Task HandleOneAsync(Delivery delivery, CancellationToken token) => HandleAsync(new BatchDelivery([delivery]), token);

@@ -22,7 +22,7 @@ internal sealed class EventRoutes(EventRoute[] routes)
     /// <remarks>Only a first delivery may join one. Any other entry could be the cause of an earlier failure.</remarks>
     public EventRoute? BatchRouteOf(InFlightEntry entry)
     {
-        if (entry.WasInBatch || entry.KeyFailure is not null || entry.IsRepeated)
+        if (!entry.IsLoaded || entry.WasInBatch || entry.KeyFailure is not null || entry.IsRepeated)
         {
             return null;
         }

@@ -44,7 +44,15 @@ internal sealed record GroupContext(
     /// <summary>Gets the lock for the last try of an entry that may crash the process. All partitions of an instance share it.</summary>
     public SemaphoreSlim LastTry { get; init; } = new(1);
 
-    /// <summary>Gets whether events with the same key are handled in order.</summary>
+    /// <summary>Gets all partitions of the stream.</summary>
+    public IReadOnlyList<StreamPart> AllParts { get; init; } = [Part];
+
+    public GroupHold Hold { get; } = new(Clock);
+
+    /// <summary>Gets a value indicating whether the events have a fairness key. Redis then keeps them in order.</summary>
+    public bool IsFair { get; init; }
+
+    /// <summary>Gets a value indicating whether this instance must keep events with the same key in order.</summary>
     public bool IsOrdered { get; init; }
 
     /// <summary>Gets the callback with which a test observes the consumer; null outside tests.</summary>
@@ -99,8 +107,11 @@ internal sealed record GroupContext(
     }
 
     /// <inheritdoc cref="GroupLimits.AcquireAsync(CancellationToken)"/>
-    public ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
-        => Limits?.AcquireAsync(cancellationToken) ?? default;
+    public async ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
+    {
+        await Hold.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return Limits is null ? null : await Limits.AcquireAsync(cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Waits for a wake-up message, a timeout or a cancellation, and never throws.</summary>
     public async Task SleepAsync(Task wakeUp, TimeSpan timeout, CancellationToken cancellationToken)

@@ -11,6 +11,9 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     private TaskCompletionSource? _roomMade;
     private long _waitingBytes;
 
+    /// <summary>Gets or sets a callback for each removed entry. It runs under the lock, so it must not block.</summary>
+    public Action<InFlightEntry>? OnRemoved { get; set; }
+
     private bool HasRoom => ReadSize.HasRoom(_waitingBytes, _entries.Count, maxCount);
 
     /// <summary>Waits while there are too many entries, or while those that wait for a handler are too large.</summary>
@@ -63,7 +66,9 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     /// </remarks>
     /// <param name="replies">The delivered entries.</param>
     /// <param name="readFrom">The dedicated connection that has delivered them; null for the shared one.</param>
-    public List<InFlightEntry> Add(StreamEntryReply[] replies, DedicatedConnection? readFrom = null)
+    /// <param name="retriesWaiting">false to ignore the delivery of an entry that waits for its retry here.</param>
+    public List<InFlightEntry> Add(
+        StreamEntryReply[] replies, DedicatedConnection? readFrom = null, bool retriesWaiting = true)
     {
         var added = new List<InFlightEntry>(replies.Length);
         var now = clock.GetTimestamp();
@@ -72,7 +77,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         {
             foreach (var reply in replies)
             {
-                if (TryAdd(reply, readFrom, now) is { } entry)
+                if (TryAdd(reply, readFrom, now, retriesWaiting) is { } entry)
                 {
                     entry.WaitingBytes = ReadSize.Measure(entry.Fields);
                     bytes += entry.WaitingBytes;
@@ -86,7 +91,8 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 
         if (readFrom is not null && added.Count > 0)
         {
-            var read = new FirstRead(added[^1]);
+            // Entries with fairness keys do not arrive in the order of their ids.
+            var read = new FirstRead(added.MaxBy(entry => StreamEntryId.Parse(entry.Id))!);
             foreach (var entry in added)
             {
                 // Only an entry without earlier attempts has this instance.
@@ -109,6 +115,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
                 }
 
                 EndWait(entry);
+                OnRemoved?.Invoke(entry);
             }
         }
     }
@@ -131,7 +138,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     }
 
     /// <summary>Returns the entry to dispatch; null if it is already queued or running.</summary>
-    private InFlightEntry? TryAdd(StreamEntryReply reply, DedicatedConnection? readFrom, long now)
+    private InFlightEntry? TryAdd(StreamEntryReply reply, DedicatedConnection? readFrom, long now, bool retriesWaiting)
     {
         if (!_entries.TryGetValue(reply.Id, out var entry) || !entry.Is(reply))
         {
@@ -141,7 +148,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
             return entry;
         }
 
-        if (!entry.TryBeginRetry())
+        if (!retriesWaiting || !entry.TryBeginRetry())
         {
             return null;
         }

@@ -75,6 +75,8 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets the size that <see cref="InFlightEntries"/> counts for the entry, under its lock.</summary>
     public long WaitingBytes { get; set; }
 
+    public bool IsLoaded => Fields.Length > 0;
+
     public string? EventName => Field(StreamFields.RawEventType);
 
     /// <summary>Gets a value indicating whether this is a retry, a takeover or a requeue.</summary>
@@ -87,6 +89,8 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
 
     /// <summary>Returns whether a reply has the same event. After a failover, another event can have this entry id.</summary>
     public bool Is(StreamEntryReply reply) => EventId == StreamFields.Find(reply.Fields, StreamFields.RawEventId);
+
+    public void Load(StreamEntryReply reply) => Fields = reply.Fields;
 
     /// <summary>Frees the memory of the event. Redis still has it.</summary>
     public void Unload()

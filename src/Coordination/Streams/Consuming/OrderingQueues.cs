@@ -1,10 +1,17 @@
+using Microsoft.Extensions.Logging;
+using StackExchange.Redis;
+
 namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Gives the turn to the first entry of each ordering key, and parks the others. Safe for concurrent use.</summary>
-internal sealed class OrderingQueues
+/// <remarks>Behind a failing or slow entry, parked entries keep only their ids. Otherwise, they would stop the reader.</remarks>
+internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFlight)
 {
+    private const long MaxParkedBytes = ReadSize.MaxBytes / 4;
+
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Queue<InFlightEntry>> _parked = new(StringComparer.Ordinal);
+    private long _parkedBytes;
 
     /// <summary>Returns true if the entry gets the turn for its key; false if it was parked.</summary>
     public bool TryTakeTurn(InFlightEntry entry, string key)
@@ -12,14 +19,20 @@ internal sealed class OrderingQueues
         entry.OrderingKey = key;
         lock (_lock)
         {
-            if (_parked.TryGetValue(key, out var parked))
+            if (!_parked.TryGetValue(key, out var parked))
             {
-                parked.Enqueue(entry);
-                return false;
+                _parked.Add(key, new Queue<InFlightEntry>(0));
+                return true;
             }
 
-            _parked.Add(key, new Queue<InFlightEntry>(0));
-            return true;
+            parked.Enqueue(entry);
+            _parkedBytes += entry.WaitingBytes;
+            if (_parkedBytes > MaxParkedBytes)
+            {
+                Unload(entry);
+            }
+
+            return false;
         }
     }
 
@@ -37,8 +50,10 @@ internal sealed class OrderingQueues
             if (!_parked[key].TryDequeue(out var next))
             {
                 _parked.Remove(key);
+                return null;
             }
 
+            _parkedBytes -= next.WaitingBytes;
             return next;
         }
     }
@@ -50,5 +65,49 @@ internal sealed class OrderingQueues
         {
             return entry.OrderingKey is { } key ? [.. _parked[key].Take(maxCount)] : [];
         }
+    }
+
+    /// <summary>Frees the memory of the entries that are parked behind an entry.</summary>
+    public void UnloadBehind(InFlightEntry entry)
+    {
+        lock (_lock)
+        {
+            foreach (var parked in Behind(entry, int.MaxValue).Where(parked => parked.IsLoaded))
+            {
+                Unload(parked);
+            }
+        }
+    }
+
+    /// <summary>Loads an entry that has got its turn, and the next ones. If this fails, a retry claims the entry.</summary>
+    public async Task LoadAsync(InFlightEntry entry, CancellationToken stopping)
+    {
+        var following = Behind(entry, inFlight.CountToRead(group.Options.MaxBatchedEvents) - 1);
+        List<InFlightEntry> entries = [entry, .. following.Where(parked => !parked.IsLoaded)];
+        try
+        {
+            var found = await group.Deployment.RunAsync(group.Stream, ReadAsync, repeatable: true, stopping).ConfigureAwait(false);
+            foreach (var (unloaded, range) in entries.Zip(found))
+            {
+                if (StreamEntryReply.From(range) is [var reply] && unloaded.Is(reply))
+                {
+                    unloaded.Load(reply);
+                }
+            }
+        }
+        catch (Exception e)
+        {
+            group.Logger.LogDebug(e, "Entry {EntryId} of {Stream} could not be loaded yet.", entry.Id, group.Stream);
+        }
+
+        Task<StreamEntry[][]> ReadAsync(IDatabase database) => Task.WhenAll(entries.Select(
+            next => database.StreamRangeAsync(group.Stream, next.Id, next.Id, flags: CommandFlags.DemandMaster)));
+    }
+
+    private void Unload(InFlightEntry parked)
+    {
+        _parkedBytes -= parked.WaitingBytes;
+        parked.Unload();
+        inFlight.EndWait(parked);
     }
 }

@@ -117,7 +117,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     }
 
     /// <summary>Asks Redis how large the entries of the stream can be.</summary>
-    private async Task LearnSizeAsync(CancellationToken cancellationToken)
+    public async Task LearnSizeAsync(CancellationToken cancellationToken)
     {
         var key = StreamKeys.LargestOf(group.Stream);
         var largest = await group.Deployment.RunAsync(

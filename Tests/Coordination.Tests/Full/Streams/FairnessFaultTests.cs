@@ -1,0 +1,106 @@
+using AspireRedis.Harness;
+using AspireRedis.Puppet.Holding;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Tests.Full.Streams;
+
+public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<SentinelFixture>
+{
+    [Fact]
+    public async Task Killed_connections_and_a_failover_keep_each_effect_single_and_in_order()
+    {
+        const int Count = 200;
+        await using var one = await TestHost.StartAsync(redis.ConnectionString, app => FairCredits.AddTo(app, "fair"));
+        await using var other = await TestHost.StartAsync(redis.ConnectionString, app => FairCredits.AddTo(app, "fair"));
+        await using var admin = await TestClient.ConnectAsync(redis.ConnectionString);
+        await FairCredits.PublishAsync(one, Count);
+
+        for (var balance = 10; balance <= 40; balance += 10)
+        {
+            await ReachesAsync(balance);
+            await admin.Database.ExecuteAsync("CLIENT", "KILL", "TYPE", "normal");
+        }
+
+        await ReachesAsync(50);
+        var primary = await redis.Redis.CurrentPrimaryAsync();
+        redis.Redis[primary].Kill();
+        await redis.Redis.WaitForPrimaryOtherThanAsync(primary);
+
+        await FairCredits.AssertHandledAsync(one, Count);
+
+        Task ReachesAsync(int balance) => Eventually.HoldsAsync(
+            async () => Assert.True(await one.Store.BalanceAsync("a1") >= balance), "the group makes progress");
+    }
+
+    [Fact]
+    public async Task Events_of_a_crashed_instance_come_before_later_ones_with_their_key()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{crashed}").With(events => events.OrderingKey = _ => "all");
+        await client.PublishAsync(topic, Enumerable.Range(0, 5).Select(number => new Numbered(number)));
+        await client.Groups.CreateAsync("{crashed}", "g", StartPosition.Beginning);
+
+        // The instance takes the first event, and never reports a result.
+        var taken = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedisConsumerGroups>("take-turns"),
+            StreamKeys.QueuesOf("{crashed}", "g", epoch: 0),
+            ["g", "crashed", 8, 8, 0, "{}", -1, ""]);
+        Assert.Equal(1, taken[0].Length);
+
+        await using var group = new RunningGroup<Numbered>(
+            client, topic, new() { Group = "g", MinIdle = TimeSpan.FromMilliseconds(300) });
+
+        await group.AcknowledgedAsync(5);
+        Assert.Equal([0, 1, 2, 3, 4], group.Received.Select(message => message.Value.Number));
+        Assert.Equal([2, 1, 1, 1, 1], group.Received.Select(message => message.DeliveryCount));
+    }
+
+    [Fact]
+    public async Task Trimming_keeps_a_backlog_and_a_full_server_still_drains_it()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{kept}");
+        await client.PublishAsync(topic, Enumerable.Range(0, 300).Select(number => new Numbered(number)));
+        await client.Groups.CreateAsync("{kept}", "g", StartPosition.Beginning);
+        await client.Groups.PauseKeyAsync("{kept}", "g", "tenant");
+        await client.Database.ExecuteAsync("CONFIG", "SET", "maxmemory", 1);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+        await Eventually.TrueAsync(
+            async () => await client.Groups.ListBacklogsAsync("{kept}", "g") is [{ Count: 300 }], "all events are sorted");
+
+        Assert.Equal(0, await new StreamTrimmer(client.Deployment).TrimAsync("{kept}", TimeSpan.Zero));
+
+        await client.Groups.ResumeKeyAsync("{kept}", "g", "tenant");
+        await group.AcknowledgedAsync(300);
+        Assert.Equal(Enumerable.Range(0, 300), group.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Group_with_fairness_keys_needs_only_the_rules_of_a_handler()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
+        var rules = new RedisAccessRules().Records("fair").Handles("g", "events:fair", "events:fair-audited");
+        await admin.Database.ExecuteAsync("ACL", ["SETUSER", "fair", "on", ">secret", .. rules.ToString().Split(' ')]);
+        var options = ConfigurationOptions.Parse(own.ConnectionString);
+        options.User = "fair";
+        options.Password = "secret";
+        await using var host = await TestHost.StartAsync(options.ToString(), app => FairCredits.AddTo(app, "fair"));
+        var groups = host.Get<IConsumerGroups>();
+
+        await FairCredits.PublishAsync(host, 12);
+
+        await FairCredits.AssertHandledAsync(host, 12);
+        Assert.True(await groups.PauseKeyAsync("events:fair", "g", "a"));
+        await host.Events.PublishAsync(new Credited("a1"));
+        await Eventually.TrueAsync(
+            async () => await groups.ListBacklogsAsync("events:fair", "g") is [{ Count: 1 }], "the event is sorted");
+        Assert.Equal(1, await groups.DeleteBacklogAsync("events:fair", "g", "a"));
+        Assert.True(await groups.ResumeKeyAsync("events:fair", "g", "a"));
+    }
+
+    private static TestTopic<Numbered> FairTopic(string name)
+        => Numbered.Topic(name).With(events => events.FairnessKey = _ => "tenant");
+}

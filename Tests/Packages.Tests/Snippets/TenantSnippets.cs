@@ -1,0 +1,55 @@
+using System.Net;
+using System.Net.Http.Json;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Packages.Tests.Snippets;
+
+/// <summary>Contains the code from docs/tenants.md.</summary>
+internal static class TenantSnippets
+{
+    public static async Task UseAsync(IHostApplicationBuilder builder, IEventPublisher events, Uri url)
+    {
+        #region configure
+        builder.Services.AddSingleton(new HttpClient());
+        builder.AddRedisCoordination()
+            .ConfigureEvent<Webhook>(webhooks =>
+            {
+                webhooks.FairnessKey = webhook => webhook.TenantId;
+                webhooks.OrderingKey = webhook => webhook.OrderId;
+            })
+            .AddHandler<Webhook, WebhookSender>("webhooks", group =>
+            {
+                group.MaxConcurrency = 200;
+                group.MaxKeyConcurrency = 4;
+                group.MaxKeyRate = 5;
+                group.HandlerTimeout = TimeSpan.FromSeconds(10);
+            });
+        #endregion
+        #region publish
+        await events.PublishAsync(new Webhook("north", url, "order-7", "paid"));
+        #endregion
+    }
+}
+
+#region handler
+public sealed record Webhook(string TenantId, Uri Url, string OrderId, string Status);
+
+public sealed class WebhookSender(HttpClient http) : IEventHandler<Webhook>
+{
+    public async Task HandleAsync(Webhook message, EventContext context, CancellationToken cancellationToken)
+    {
+        // A webhook can arrive twice. The receiver recognizes it by its id.
+        var body = new { Id = context.EventId, message.OrderId, message.Status };
+        using var response = await http.PostAsJsonAsync(message.Url, body, cancellationToken);
+        if (response.StatusCode == HttpStatusCode.TooManyRequests)
+        {
+            var seconds = response.Headers.RetryAfter?.Delta?.TotalSeconds ?? 30;
+            throw new RetryLaterException(TimeSpan.FromSeconds(Math.Clamp(seconds, 1, 3600)), RetryScope.FairnessKey);
+        }
+
+        response.EnsureSuccessStatusCode();
+    }
+}
+#endregion

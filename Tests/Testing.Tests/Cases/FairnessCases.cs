@@ -1,0 +1,331 @@
+using System.Collections.Concurrent;
+using AspireRedis.Coordination;
+using Microsoft.Extensions.Hosting;
+
+namespace AspireRedis.Testing.Tests.Cases;
+
+/// <summary>The rules for fairness keys, and for handlers that ask for a later retry. Each account is a tenant.</summary>
+public abstract class FairnessCases : TestHosts
+{
+    private static readonly TimeSpan s_brief = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan s_long = TimeSpan.FromHours(1);
+
+    protected IConsumerGroups Groups => Get<IConsumerGroups>();
+
+    [Fact]
+    public async Task Keys_are_served_in_turns()
+    {
+        await StartFairAsync(group => group.MaxConcurrency = 1);
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        await Groups.PauseKeyAsync(Stream, "bank", "bob");
+        await PublishAsync("ann", 50);
+        await PublishAsync("bob", 3);
+        var resumed = new TaskCompletionSource();
+        OnEvent = (_, _, token) => resumed.Task.WaitAsync(token);
+
+        await Groups.ResumeKeyAsync(Stream, "bank", "ann");
+        await Groups.ResumeKeyAsync(Stream, "bank", "bob");
+        resumed.SetResult();
+
+        await SoonAsync(() => Assert.Equal(53, Deliveries.Count));
+        Assert.Equal(3, Deliveries.Take(8).Count(delivery => delivery.Context.FairnessKey == "bob"));
+    }
+
+    [Fact]
+    public async Task Hanging_key_uses_only_its_share_of_all_instances()
+    {
+        OnEvent = (credited, _, token) => credited.AccountId == "ann" ? Task.Delay(s_long, Get<TimeProvider>(), token) : Task.CompletedTask;
+        await StartFairAsync(group => group.MaxKeyConcurrency = 3);
+        await StartFairAsync(group => group.MaxKeyConcurrency = 3);
+
+        await PublishAsync("ann", 200);
+        await PublishAsync("bob", 20);
+
+        await SoonAsync(() => Assert.Equal(20, CountOf("bob")));
+        await HasStatusAsync(lag: 197, pending: 3);
+        Assert.Equal(3, CountOf("ann"));
+        Assert.Equal([new("ann", 200, false)], await Groups.ListBacklogsAsync(Stream, "bank"));
+    }
+
+    [Fact]
+    public async Task Failing_key_waits_in_Redis_and_does_not_reach_MaxPending()
+    {
+        OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
+        await StartFairAsync(group =>
+        {
+            group.MaxPending = 5;
+            group.RetryDelay = group.MaxRetryDelay = s_long;
+        });
+
+        await PublishAsync("ann", 40);
+        await SoonAsync(() => Assert.Equal(40, CountOf("ann")));
+        await PublishAsync("bob", 1);
+
+        await SoonAsync(() => Assert.Equal(1, CountOf("bob")));
+        await HasStatusAsync(lag: 40, pending: 0);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Ordering_key_holds_across_instances_retries_and_dead_letters(bool hasPartitions)
+    {
+        ConcurrentQueue<long> handled = [];
+        OnEvent = async (credited, context, token) =>
+        {
+            if (credited.Amount == 10 || (credited.Amount % 7 == 0 && context.DeliveryCount < 3))
+            {
+                throw new IOException();
+            }
+
+            await context.CommitAsync(tx => CreditAsync(tx), token);
+            handled.Enqueue(credited.Amount);
+        };
+        for (var host = 0; host < 2; host++)
+        {
+            await StartFairAsync(Configure, events =>
+            {
+                events.OrderingKey = credited => $"{credited.Amount % 2}";
+                events.Partitions = hasPartitions ? new("four", 4) : null;
+                events.PartitionKey = credited => credited.AccountId;
+            });
+        }
+
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await PublishAsync("ann", 40);
+
+        await HasStatusAsync(lag: 0, pending: 0);
+        var expected = Enumerable.Range(0, 40).Where(amount => amount != 10).Select(amount => (long)amount);
+        Assert.Equal(expected.OrderBy(amount => amount % 2), handled.OrderBy(amount => amount % 2));
+        Assert.Equal(39, await BalanceAsync());
+        Assert.Equal(3, Assert.Single((await Get<IDeadLetters>().ListAsync(Stream)).Items).Deliveries);
+
+        static void Configure(ConsumerGroupOptions group)
+        {
+            group.RetryDelay = s_brief;
+            group.MaxDeliveries = 3;
+        }
+    }
+
+    [Fact]
+    public async Task Rate_applies_to_each_key_and_to_retries()
+    {
+        OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
+        for (var host = 0; host < 2; host++)
+        {
+            await StartFairAsync(group =>
+            {
+                group.MaxKeyRate = 0.001;
+                group.RetryDelay = s_brief;
+            });
+        }
+
+        await PublishAsync("ann", 5);
+        await PublishAsync("bob", 5);
+
+        await HasStatusAsync(lag: 9, pending: 0);
+        Assert.Equal(["ann", "bob"], Deliveries.Select(delivery => delivery.Event.AccountId).Order());
+    }
+
+    [Fact]
+    public async Task Retry_later_holds_back_a_key_until_it_is_resumed()
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.FairnessKey) : Task.CompletedTask;
+        await StartFairAsync(group => group.MaxKeyConcurrency = 1);
+        await PublishAsync("ann", 20);
+        await SoonAsync(() => Assert.NotEmpty(Deliveries));
+
+        await PublishAsync("bob", 5);
+
+        await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+        await HasStatusAsync(lag: 20, pending: 0);
+        Assert.Equal(1, CountOf("ann"));
+
+        await Groups.ResumeKeyAsync(Stream, "bank", "ann");
+        await HasStatusAsync(lag: 1, pending: 0);
+    }
+
+    [Fact]
+    public async Task Retry_later_holds_back_a_group_until_it_is_resumed()
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.Group) : Task.CompletedTask;
+        var first = await StartHandlerAsync(group => group.MaxConcurrency = 1);
+        await PublishAsync("ann", 20);
+        await SoonAsync(() => Assert.NotEmpty(Deliveries));
+        await first.StopAsync();
+
+        // The new instance learns of the hold from Redis, and takes over what the first one has released.
+        await StartHandlerAsync(group => group.MinIdle = TimeSpan.FromMilliseconds(300));
+        await PublishAsync("bob", 5);
+        await WaitUntilReadAsync();
+        Assert.Single(Deliveries);
+
+        await Groups.ResumeAsync(Stream, "bank");
+        await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(0.5)]
+    [InlineData(-2000)]
+    public async Task Retry_later_accepts_a_time_that_has_passed(double milliseconds)
+    {
+        var delay = TimeSpan.FromMilliseconds(milliseconds);
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(delay) : Task.CompletedTask;
+        await StartHandlerAsync(group => group.MaxDeliveries = 1);
+
+        await PublishAsync("ann", 1);
+
+        await SoonAsync(() => Assert.Equal([1, 1], Deliveries.Select(delivery => delivery.Context.DeliveryCount)));
+    }
+
+    [Fact]
+    public async Task Holding_back_a_key_fails_without_a_fairness_key()
+    {
+        OnEvent = (_, _, _) => throw new RetryLaterException(s_brief, RetryScope.FairnessKey);
+        await StartHandlerAsync(group => group.MaxDeliveries = 1);
+
+        await PublishAsync("ann", 1);
+
+        await SoonAsync(async () =>
+        {
+            var letter = Assert.Single((await Get<IDeadLetters>().ListAsync(Stream)).Items);
+            Assert.Contains("needs an event with a FairnessKey", letter.Reason, StringComparison.Ordinal);
+        });
+    }
+
+    [Fact]
+    public async Task Deleting_a_backlog_skips_only_the_waiting_events_of_its_key()
+    {
+        await StartFairAsync(configureEvent: events => events.OrderingKey = credited => $"{credited.Amount % 3}");
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        await Groups.PauseKeyAsync(Stream, "bank", "anne");
+        await PublishAsync("ann", 600);
+        await PublishAsync("anne", 2);
+        await SoonAsync(async () => Assert.Equal(
+            [new("ann", 600, true), new("anne", 2, true)], await Groups.ListBacklogsAsync(Stream, "bank", count: 2)));
+
+        Assert.Equal(600, await Groups.DeleteBacklogAsync(Stream, "bank", "ann"));
+
+        Assert.Equal([new("anne", 2, true), new("ann", 0, true)], await Groups.ListBacklogsAsync(Stream, "bank"));
+        await Groups.ResumeKeyAsync(Stream, "bank", "ann");
+        await Groups.ResumeKeyAsync(Stream, "bank", "anne");
+        await PublishAsync("ann", 1);
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal(["ann", "anne", "anne"], Deliveries.Select(delivery => delivery.Event.AccountId).Order());
+    }
+
+    [Fact]
+    public async Task Restarted_group_handles_its_backlog_once_in_the_new_epoch()
+    {
+        await StartFairAsync();
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        await PublishAsync("ann", 10);
+        await SoonAsync(async () => Assert.Equal([new("ann", 10, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
+
+        await Groups.RestartAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.ResumeKeyAsync(Stream, "bank", "ann");
+
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal(Enumerable.Repeat(1L, 10), Deliveries.Select(delivery => delivery.Context.Epoch));
+    }
+
+    [Fact]
+    public async Task Backlog_is_handled_after_the_fairness_key_is_removed()
+    {
+        await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId));
+        var fair = await StartFairAsync();
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        await PublishAsync("ann", 10);
+        await SoonAsync(async () => Assert.Equal([new("ann", 10, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
+        await fair.StopAsync();
+
+        await StartHandlerAsync(group => group.MinIdle = TimeSpan.FromMilliseconds(300));
+
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal(10, CountOf("ann"));
+    }
+
+    [Fact]
+    public async Task Events_from_before_the_fairness_key_keep_their_order()
+    {
+        await StartAsync();
+        await PublishAsync("ann", 20);
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new IOException() : Task.CompletedTask;
+
+        await StartFairAsync(group => group.RetryDelay = s_brief, events => events.OrderingKey = credited => credited.AccountId);
+
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal([0, .. Enumerable.Range(0, 20)], Deliveries.Select(delivery => (int)delivery.Event.Amount));
+    }
+
+    [Fact]
+    public async Task Settings_and_keys_that_cannot_be_fair_are_refused()
+    {
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartHandlerAsync(group => group.MaxKeyRate = 5));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis
+            .ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId)
+            .AddBatchHandler<Credited, Batches>("bank")));
+        await StartFairAsync(configureEvent: events =>
+        {
+            events.Partitions = new("four", 4);
+            events.PartitionKey = credited => credited.AccountId == "bob" ? "other" : credited.AccountId;
+        });
+
+        foreach (var key in new[] { "bob", "a\0b", new string('x', 257) })
+        {
+            await Assert.ThrowsAsync<ArgumentException>(() => Events.PublishAsync(new Credited(key)));
+        }
+    }
+
+    /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
+    protected abstract Task SoonAsync(Func<Task> assertions);
+
+    /// <summary>Waits until the consumers have received all events, and had the chance to start them.</summary>
+    protected abstract Task WaitUntilReadAsync();
+
+    protected Task<IHost> StartFairAsync(
+        Action<ConsumerGroupOptions>? configureGroup = null, Action<EventOptions<Credited>>? configureEvent = null)
+        => StartAsync(redis => redis
+            .ConfigureEvent<Credited>(events =>
+            {
+                events.FairnessKey = credited => credited.AccountId;
+                configureEvent?.Invoke(events);
+            })
+            .AddHandler<Credited, Handler>("bank", group =>
+            {
+                group.DrainTimeout = TimeSpan.Zero;
+                configureGroup?.Invoke(group);
+            }));
+
+    protected Task PublishAsync(string account, int count) => Store.WriteAsync(tx =>
+    {
+        for (var amount = 0; amount < count; amount++)
+        {
+            tx.Publish(new Credited(account, amount));
+        }
+    });
+
+    protected int CountOf(string account) => Deliveries.Count(delivery => delivery.Event.AccountId == account);
+
+    private Task HasStatusAsync(long lag, long pending) => SoonAsync(async () =>
+    {
+        var status = await Groups.DescribeAsync(Stream, "bank");
+        Assert.Equal((lag, pending), (status?.Lag, status?.Pending));
+    });
+
+    private Task SoonAsync(Action assertions) => SoonAsync(() =>
+    {
+        assertions();
+        return Task.CompletedTask;
+    });
+
+    public sealed class Batches : IBatchHandler<Credited>
+    {
+        public Task HandleAsync(EventBatch<Credited> batch, CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

@@ -1,0 +1,25 @@
+using AspireRedis.Coordination;
+using AspireRedis.Harness;
+using Microsoft.Extensions.Hosting;
+using StackExchange.Redis;
+
+namespace AspireRedis.Testing.Tests.Full;
+
+public sealed class RedisFairnessTests(RedisFixture redis) : FairnessCases, IClassFixture<RedisFixture>
+{
+    public override async Task InitializeAsync()
+    {
+        var options = RedisConnectionString.Parse(redis.ConnectionString);
+        options.AllowAdmin = true;
+        await using var connection = await ConnectionMultiplexer.ConnectAsync(options);
+        await connection.GetServers()[0].FlushAllDatabasesAsync();
+    }
+
+    protected override void Connect(HostApplicationBuilder builder)
+        => builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+
+    protected override Task WaitUntilReadAsync()
+        => SoonAsync(async () => Assert.Equal(0, (await Groups.DescribeAsync(Stream, "bank"))?.Lag));
+
+    protected override Task SoonAsync(Func<Task> assertions) => Eventually.HoldsAsync(assertions, "the assertions hold");
+}

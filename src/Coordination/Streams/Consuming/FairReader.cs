@@ -1,0 +1,218 @@
+using System.Collections.Concurrent;
+using System.Text.Json.Nodes;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Takes entries from the queues of their fairness keys, and only as many as there are free workers.</summary>
+/// <remarks>
+/// Redis has all waiting entries, also those that wait for a retry. <c>take-turns.lua</c> enforces the turns, the
+/// limits and the order for all instances. One loop calls it, and passes the results of earlier entries along.
+/// </remarks>
+internal sealed class FairReader : EntrySource
+{
+    // Each result takes four script arguments, and some managed Redis services allow only 3,999.
+    private const int MaxResults = 500;
+
+    private static readonly RedisScript s_takeTurns = RedisScript.Load<FairReader>("take-turns");
+
+    private readonly InFlightEntries _inFlight;
+    private readonly Dispatcher _dispatcher;
+    private readonly PendingEntries _pending;
+    private readonly WakeUps _wakeUps;
+    private readonly RedisKey[] _keys;
+    private readonly string _eventTypes;
+    private readonly ConcurrentQueue<Result> _results = new();
+
+    // The results stay here until Redis has confirmed them.
+    private readonly List<Result> _sending = [];
+    private readonly Dictionary<InFlightEntry, RedisValue> _tickets = [];
+
+    public FairReader(
+        GroupContext group,
+        InFlightEntries inFlight,
+        Dispatcher dispatcher,
+        PendingEntries pending,
+        WakeUps wakeUps,
+        EventRoutes routes)
+        : base(group)
+    {
+        _inFlight = inFlight;
+        _dispatcher = dispatcher;
+        _pending = pending;
+        _wakeUps = wakeUps;
+        _keys = StreamKeys.QueuesOf(group.Stream, group.Options.Group, group.Epoch);
+
+        var isOrdered = new JsonObject();
+        foreach (var route in routes.All)
+        {
+            isOrdered[route.EventName] = route.OrderingKeyOf is not null;
+        }
+
+        _eventTypes = isOrdered.ToJsonString();
+        inFlight.OnRemoved = OnRemoved;
+    }
+
+    public override Task RedeliverAsync(CancellationToken stopping)
+        => Group.RepeatAsync("remove old consumers", _pending.ForgetConsumersAsync, stopping);
+
+    public override void Retry(InFlightEntry entry, Decision decision)
+    {
+        entry.WaitForRetry(Group.Clock.GetTimestamp());
+        var kind = decision.Scope == RetryScope.FairnessKey ? "hold" : "retry";
+        Report(new Result(kind, entry, decision.DelayWithJitter()));
+    }
+
+    public override void RetryNow(string entryId)
+    {
+        if (StreamEntryId.IsValid(entryId))
+        {
+            Report(new Result("now", Entry: null, EntryId: entryId));
+        }
+    }
+
+    public override async Task ReleaseAsync(CancellationToken cancellationToken)
+    {
+        await _pending.ReleaseUnstartedAsync("0-0", cancellationToken).ConfigureAwait(false);
+        do
+        {
+            CollectResults();
+            var started = _tickets.Keys.Where(entry => entry.State != EntryState.Queued);
+            await Group.EvaluateAsync(s_takeTurns, _keys, ArgumentsOf(count: 0, started), cancellationToken)
+                .ConfigureAwait(false);
+            ForgetSentResults();
+        }
+        while (!_results.IsEmpty);
+    }
+
+    protected override async Task ReadAsync(CancellationToken stopping)
+    {
+        var commands = await Group.CommandsAsync(stopping).ConfigureAwait(false);
+        await _pending.LearnSizeAsync(stopping).ConfigureAwait(false);
+
+        var mustRecover = true;
+        var recoveredAt = Group.Clock.GetTimestamp();
+        while (commands == await Group.CommandsAsync(stopping).ConfigureAwait(false))
+        {
+            if (Group.Clock.GetElapsedTime(recoveredAt) >= Group.Options.MinIdle / 3)
+            {
+                await _pending.LearnSizeAsync(stopping).ConfigureAwait(false);
+                mustRecover = true;
+                recoveredAt = Group.Clock.GetTimestamp();
+            }
+
+            var wakeUp = _wakeUps.Next(WakeUps.Entries);
+            CollectResults();
+            var free = Group.Options.MaxConcurrency - _tickets.Count + _sending.Count(result => result.Entry is not null);
+            var count = free > 0 ? _inFlight.CountToRead(free) : 0;
+            var arguments = ArgumentsOf(count, mustRecover ? _tickets.Keys : null);
+
+            var reply = await AssignAsync(commands, s_takeTurns, _keys, arguments).ConfigureAwait(false);
+
+            ReportSuccess();
+            ForgetSentResults();
+            await DispatchAsync(reply, commands, stopping).ConfigureAwait(false);
+            mustRecover = (bool)reply[6];
+            var hasMoreToSort = (bool)reply[7];
+            if (!hasMoreToSort && _results.IsEmpty)
+            {
+                await Group.SleepAsync(wakeUp, SleepFor((long)reply[3]), stopping).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private TimeSpan SleepFor(long millisecondsUntilDue)
+    {
+        var isBusy = _tickets.Count >= Group.Options.MaxConcurrency;
+        if (isBusy || millisecondsUntilDue < 0)
+        {
+            return PollInterval;
+        }
+
+        return TimeSpan.FromMilliseconds(Math.Min(millisecondsUntilDue, PollInterval.TotalMilliseconds));
+    }
+
+    private void OnRemoved(InFlightEntry entry)
+    {
+        if (entry.State != EntryState.WaitingForRetry)
+        {
+            Report(new Result("done", entry));
+        }
+    }
+
+    private void Report(Result result)
+    {
+        _results.Enqueue(result);
+        _wakeUps.Wake(WakeUps.Entries);
+    }
+
+    private void CollectResults()
+    {
+        while (_sending.Count < MaxResults && _results.TryDequeue(out var result))
+        {
+            _sending.Add(result);
+        }
+    }
+
+    /// <param name="count">The number of entries to take.</param>
+    /// <param name="kept">The entries to keep while Redis requeues all lost ones; null to skip this recovery.</param>
+    private RedisValue[] ArgumentsOf(int count, IEnumerable<InFlightEntry>? kept)
+    {
+        var options = Group.Options;
+
+        // Only one instance reads a partition, so the entries of all others are lost.
+        var minIdle = Group.Fence is null ? (long)options.MinIdle.TotalMilliseconds : 0;
+        List<RedisValue> arguments =
+        [
+            Group.Name, Group.Consumer, count, options.KeyConcurrency, options.KeyInterval.TotalMilliseconds, _eventTypes,
+            kept is null ? -1 : minIdle, string.Join(' ', kept?.Select(entry => entry.Id) ?? []),
+        ];
+        foreach (var result in _sending)
+        {
+            arguments.Add(result.Kind);
+            arguments.Add(result.Entry is null ? result.EntryId : _tickets[result.Entry]);
+            arguments.Add(result.Delay.TotalMilliseconds);
+            arguments.Add(result.IsRetry ? result.Entry!.Attempts.ToRecord() : RedisValue.EmptyString);
+        }
+
+        return [.. arguments];
+    }
+
+    private void ForgetSentResults()
+    {
+        foreach (var result in _sending.Where(result => result.Entry is not null))
+        {
+            _tickets.Remove(result.Entry!);
+            if (result.IsRetry)
+            {
+                _inFlight.Remove(result.Entry!);
+                Group.Signal(ConsumerSignal.RetryScheduled);
+            }
+        }
+
+        _sending.Clear();
+    }
+
+    private Task DispatchAsync(RedisResult reply, DedicatedConnection commands, CancellationToken stopping)
+    {
+        var entries = StreamEntryReply.ParseAll(reply[0]);
+        var tickets = entries.Select(entry => entry.Id).Zip((RedisValue[])reply[1]!).ToDictionary();
+        Group.ReportDeleted((string[])reply[2]!);
+        StreamMetrics.Reclaimed.Add((long)reply[4], Group.Tags);
+        StreamMetrics.Retries.Add((long)reply[5], Group.Tags);
+
+        var added = _inFlight.Add(entries, commands, retriesWaiting: false);
+        foreach (var entry in added)
+        {
+            _tickets.Add(entry, tickets[entry.Id]);
+        }
+
+        return _dispatcher.AddAsync(added, stopping);
+    }
+
+    /// <summary>The arguments of <c>record_result</c> in <c>take-turns.lua</c>.</summary>
+    private sealed record Result(string Kind, InFlightEntry? Entry, TimeSpan Delay = default, string? EntryId = null)
+    {
+        public bool IsRetry => Kind is "retry" or "hold";
+    }
+}

@@ -1,0 +1,70 @@
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination.Streams.Consuming;
+
+/// <summary>Keeps handlers from starting after one has asked the whole group to wait. Safe for concurrent use.</summary>
+internal sealed class GroupHold(TimeProvider clock)
+{
+    private const string Work = "hold back its other instances";
+
+    private static readonly RedisScript s_hold = RedisScript.Load<GroupHold>("hold-group", repeatable: true);
+
+    private volatile Hold? _current;
+
+    /// <summary>Holds back this partition at once, and then all partitions in all instances.</summary>
+    public async Task BeginAsync(GroupContext group, TimeSpan duration)
+    {
+        if (duration > RemainingOf(_current))
+        {
+            Set(duration);
+        }
+
+        try
+        {
+            await Task.WhenAll(group.AllParts.Select(StoreAsync)).ConfigureAwait(false);
+            group.Clear(Work);
+        }
+        catch (Exception e)
+        {
+            group.Report(Work, e);
+        }
+
+        Task StoreAsync(StreamPart part)
+        {
+            var channel = group.Deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
+            RedisValue[] arguments = [(long)duration.TotalMilliseconds, channel];
+            return group.Deployment.EvaluateAsync(s_hold, [StreamKeys.HoldOf(part.Key, group.Options.Group)], arguments);
+        }
+    }
+
+    /// <summary>Replaces the hold. Null ends it.</summary>
+    public void Set(TimeSpan? duration)
+    {
+        var next = duration is null ? null : new Hold(clock.GetTimestamp(), duration.Value);
+        Interlocked.Exchange(ref _current, next)?.Replaced.SetResult();
+    }
+
+    public async ValueTask WaitAsync(CancellationToken cancellationToken)
+    {
+        while (_current is { } hold)
+        {
+            var remaining = RemainingOf(hold);
+            if (remaining < TimeSpan.FromMilliseconds(1))
+            {
+                return;
+            }
+
+            var waiting = hold.Replaced.Task.WaitAsync(remaining, clock, cancellationToken);
+            await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+        }
+    }
+
+    private TimeSpan RemainingOf(Hold? hold)
+        => hold is null ? TimeSpan.Zero : hold.Duration - clock.GetElapsedTime(hold.StartedAt);
+
+    private sealed record Hold(long StartedAt, TimeSpan Duration)
+    {
+        public TaskCompletionSource Replaced { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}

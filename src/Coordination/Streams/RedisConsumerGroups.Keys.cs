@@ -1,0 +1,97 @@
+using AspireRedis.Coordination.Diagnostics;
+using StackExchange.Redis;
+
+namespace AspireRedis.Coordination;
+
+// The operations on the queues of fairness keys.
+internal sealed partial class RedisConsumerGroups
+{
+    private static readonly RedisScript s_listKeys = Load("list-keys").ForAnyRegion();
+    private static readonly RedisScript s_changeKey = Load("change-key");
+    private static readonly RedisScript s_deleteBacklog = Load("delete-backlog");
+
+    public async Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
+        string stream, string group, int count = 10, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        OptionRange.Check(count, 1, 1000);
+        var parts = await InEachPartAsync(stream, ListInAsync, cancellationToken).ConfigureAwait(false);
+        var backlogs = parts.SelectMany(ofPart => ofPart)
+            .GroupBy(backlog => backlog.Key)
+            .Select(sameKey => sameKey.First() with { Count = sameKey.Sum(backlog => backlog.Count) });
+        return KeyBacklog.Select(backlogs, count);
+
+        async Task<IEnumerable<KeyBacklog>> ListInAsync(StreamPart part)
+        {
+            var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
+            var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
+            var rows = await deployment.EvaluateAsync(s_listKeys, keys, [group, count], cancellationToken).ConfigureAwait(false);
+            return ((RedisResult[])rows!).Select(row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
+        }
+    }
+
+    public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+        => ChangeKeyAsync(stream, group, key, pause: true, cancellationToken);
+
+    public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+        => ChangeKeyAsync(stream, group, key, pause: false, cancellationToken);
+
+    public async Task<long> DeleteBacklogAsync(
+        string stream, string group, string key, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(group);
+        KeyBacklog.Validate(key);
+        var counts = await InEachPartAsync(
+            stream, part => DeleteBacklogAsync(part, group, key, cancellationToken), cancellationToken).ConfigureAwait(false);
+        return counts.Sum();
+    }
+
+    private async Task<long> DeleteBacklogAsync(StreamPart part, string group, string key, CancellationToken cancellationToken)
+    {
+        var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
+        var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
+        var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
+        var cursor = RedisValue.EmptyString;
+        var count = 0L;
+        do
+        {
+            RedisValue[] arguments = [StreamKeys.NameOf(group, epoch), key, cursor];
+            var reply = await writer.EvaluateAsync(s_deleteBacklog, keys, arguments, durability, cancellationToken)
+                .ConfigureAwait(false);
+            cursor = (RedisValue)reply[0];
+            count += (long)reply[1];
+            await Task.WhenAll(((RedisResult[])reply[2]!).Select(ReleaseMarksAsync)).ConfigureAwait(false);
+        }
+        while (!cursor.IsNullOrEmpty);
+
+        return count;
+
+        // Otherwise, the marks of an event's named writes would stay for ever.
+        Task ReleaseMarksAsync(RedisResult delivered)
+        {
+            var markKeys = StreamKeys.MarksOf(part.Stream, part.Key, group, epoch, (string?)delivered[0], (string)delivered[1]!);
+            return new Marks(marks, markKeys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None);
+        }
+    }
+
+    private async Task<bool> ChangeKeyAsync(
+        string stream, string group, string key, bool pause, CancellationToken cancellationToken)
+    {
+        KeyBacklog.Validate(key);
+        if (!await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false))
+        {
+            return false;
+        }
+
+        await InEachPartAsync(stream, ChangeInAsync, cancellationToken).ConfigureAwait(false);
+        return true;
+
+        async Task<long> ChangeInAsync(StreamPart part)
+        {
+            var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
+            var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
+            return await WriteAsync(s_changeKey, keys, [group, key, pause, ChannelOf(part)], cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+}
