@@ -15,7 +15,8 @@ public sealed class RedisAccessRules
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
     private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers";
-    private const string Groups = "+xreadgroup +xack +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy";
+    private const string Groups
+        = "+xreadgroup +xack +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
 
     // Redis checks each command in a script, so permission to run scripts grants nothing else.
     private const string Connection = "+hello +auth +ping +echo +select +client|id +client|setname +role +info "

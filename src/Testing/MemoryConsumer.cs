@@ -8,7 +8,12 @@ namespace AspireRedis.Testing;
 /// <summary>Calls the handlers of one group in one host. It follows the <see cref="DeliveryRules"/>.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "A stuck handler may outlive the consumer.")]
 internal sealed class MemoryConsumer(
-    MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, IMarkStore marks,
+    MemoryState state,
+    MemoryHost host,
+    EventStream stream,
+    EventRoute[] routes,
+    ConsumerGroupOptions options,
+    IMarkStore marks,
     ILogger logger) : IConsumer
 {
     private readonly CancellationTokenSource _drained = new();
@@ -59,12 +64,14 @@ internal sealed class MemoryConsumer(
             return Task.WhenAll(_running.Where(call => !call.Key.IsAsleep).Select(call => call.Value));
         });
         // This wait uses the real clock, because no test advances its fake clock while it disposes a host.
-        await running.WaitAsync(options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await running.WaitAsync(
+            options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _drained.CancelAsync().ConfigureAwait(false);
         state.Change(Leave);
     }
 
-    public bool HasRoom(int runningInGroup) => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
+    public bool HasRoom(int runningInGroup)
+        => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
 
     public EventRoute? RouteOf(StoredEntry entry) => Array.Find(routes, route => route.EventName == entry.EventName);
 
@@ -124,6 +131,7 @@ internal sealed class MemoryConsumer(
             Start(group, batch[0]);
             return;
         }
+
         batch.ForEach(open => open.IsRunning = true);
         var work = new RunningWork(state, options.HandlerTimeout);
         _running[work] = Background.Run(async () =>
@@ -162,11 +170,13 @@ internal sealed class MemoryConsumer(
         {
             return;
         }
+
         group.Consumers.Remove(this);
         foreach (var route in routes)
         {
             group.FormerTypes[route.EventName] = state.Now + HandledTypes.Lifetime - HandledTypes.Interval;
         }
+
         foreach (var open in group.Open.Where(open => open.Reader == this))
         {
             var mustBecomeIdle = !IsPartitioned && open.RetryAt > state.Now;
@@ -188,8 +198,10 @@ internal sealed class MemoryConsumer(
                 open.Marks = last.Marks.Keys;
                 return null;
             }
+
             var route = RouteOf(entry)
-                ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
+                ?? throw new StreamDecodeException(
+                    $"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
             // This throws if the ordering key could not be determined.
             _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
             using var delivery = new Delivery(marks, stream.Name, entry.EventName, context, options, logger)
@@ -223,16 +235,19 @@ internal sealed class MemoryConsumer(
             var route = RouteOf(batch[0].Entry)!;
             // This throws if an ordering key could not be determined.
             batch.ForEach(open => _ = open.OrderingKey!.Value);
-            var deliveries = batch.ConvertAll(open => new Delivery(marks, stream.Name, route.EventName, ContextOf(open), options, logger)
+            var deliveries = batch.ConvertAll(
+                open => new Delivery(marks, stream.Name, route.EventName, ContextOf(open), options, logger)
             {
                 Event = route.Decode(open.Entry.Fields),
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             });
-            var isHandled = await BatchDelivery.RunAsync(deliveries, route, CallAsync, _drained.Token).ConfigureAwait(false);
+            var isHandled = await BatchDelivery.RunAsync(deliveries, route, CallAsync, _drained.Token)
+                .ConfigureAwait(false);
             foreach (var (open, delivery) in batch.Zip(deliveries))
             {
                 open.Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             }
+
             return isHandled;
         }
         catch (Exception e)
@@ -245,7 +260,8 @@ internal sealed class MemoryConsumer(
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery)
         => delivery.CallAsync(handlerAsync, state.Clock, onOverdue: null, _drained.Token);
 
-    private EventContext ContextOf(OpenEntry open) => new(StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
+    private EventContext ContextOf(OpenEntry open) => new(
+        StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
     {
         OccurredAt = StreamFields.OccurredAtOf(open.Entry.Id, open.Entry.Fields),
         DeliveryCount = open.Deliveries,
@@ -266,6 +282,7 @@ internal sealed class MemoryConsumer(
             {
                 return null;
             }
+
             open.ProvokedFaults++;
             return new RedisOutcomeUnknownException(new TimeoutException("The test has set FailAfterEachWrite."));
         };
@@ -360,6 +377,7 @@ internal sealed class MemoryConsumer(
             StackTrace = reason.StackTrace,
         };
         Stored.DeadLetters.Add((letter, entry));
-        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason.Text);
+        logger.LogError(
+            "Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason.Text);
     }
 }

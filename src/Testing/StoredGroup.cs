@@ -75,7 +75,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
 
     // Every entry that can start does so at once, unless the host of its consumer is still starting.
-    public bool IsBusy => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
+    public bool IsBusy
+        => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
 
     public IEnumerable<DateTimeOffset> Deadlines => Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines)
         .Concat(HasReader && !IsPaused ? Open.Select(open => open.RetryAt).Where(at => at > state.Now) : []);
@@ -97,7 +98,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
     public bool Handles(StoredEntry entry)
-        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null) || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
+        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
+            || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
 
     public void StartDueWork()
     {
@@ -105,6 +107,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         {
             return;
         }
+
         Read();
         var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
             .GroupBy(open => (open.Reader!, open.Entry.Key));
@@ -125,6 +128,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
             {
                 continue;
             }
+
             if (reader.BatchRouteOf(open) is not { } route)
             {
                 reader.Start(this, open);
@@ -150,12 +154,15 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         {
             BacklogOf(open.Reader!, open).Add(open);
         }
+
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
         {
             // A partition changes its reader only when that reader has no entries left.
-            var holder = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
-            var candidates = holder is null ? readers.Select((_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
+            var holder = backlogs.Find(
+                backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
+            var candidates = holder is null ? readers.Select(
+                (_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
             if (candidates.FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom) is { } next)
             {
                 open.Reader = next;
@@ -173,6 +180,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 found = new Backlog(reader, open.Entry.Key);
                 backlogs.Add(found);
             }
+
             return found;
         }
     }

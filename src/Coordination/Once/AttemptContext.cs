@@ -35,7 +35,8 @@ public abstract record AttemptContext
         => Attempt.OnceAsync(name, transaction, options, cancellationToken);
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
-    public Task<bool> OnceAsync(string name, Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
+    public Task<bool> OnceAsync(
+        string name, Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
         => OnceAsync(name, transaction, null, cancellationToken);
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -52,7 +53,10 @@ public abstract record AttemptContext
     /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     public Task<bool> OnceAsync<TValue>(
-        string name, Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        string name,
+        Func<IRedisTransaction, TValue> transaction,
+        object? options = null,
+        CancellationToken cancellationToken = default)
         where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 
     /// <summary>Compares only the public properties, so that two attempts can have equal contexts.</summary>

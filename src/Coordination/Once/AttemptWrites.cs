@@ -31,6 +31,7 @@ internal sealed class AttemptWrites
             await EndAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
+
         await EndAsync().ConfigureAwait(false);
     }
 
@@ -44,6 +45,7 @@ internal sealed class AttemptWrites
             _hasEnded = true;
             started = [.. _writes.Values];
         }
+
         var failure = await FindFailureAsync(started).ConfigureAwait(false);
         await Task.WhenAll(_sentCommits).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (failure is not null)
@@ -66,11 +68,14 @@ internal sealed class AttemptWrites
         {
             named = [.. _writes.Where(write => write.Key != Final).Select(write => write.Value)];
         }
+
         // Inside the function of a named write, the commit would wait for itself. The store refuses it instead.
         if (!FunctionScope.IsInside && await FindFailureAsync(named).ConfigureAwait(false) is { } failure)
         {
-            throw new InvalidOperationException("Nothing was committed, because a concurrent named write has failed.", failure);
+            throw new InvalidOperationException(
+                "Nothing was committed, because a concurrent named write has failed.", failure);
         }
+
         return await commit().ConfigureAwait(false);
     });
 
@@ -83,6 +88,7 @@ internal sealed class AttemptWrites
             ThrowIfRefused(name);
             _writes.Add(name, outcome.Task);
         }
+
         try
         {
             var result = await write().ConfigureAwait(false);
@@ -94,8 +100,12 @@ internal sealed class AttemptWrites
             lock (_lock)
             {
                 _writes.Remove(name);
-                _lateWrite = name == Final ? null : _lateWrite;
+                if (name == Final)
+                {
+                    _lateWrite = null;
+                }
             }
+
             outcome.SetResult(e);
             throw;
         }
@@ -120,22 +130,29 @@ internal sealed class AttemptWrites
     {
         if (_hasEnded)
         {
-            throw new InvalidOperationException("The attempt has ended, or its response has begun. Await each write before that.");
+            throw new InvalidOperationException(
+                "The attempt has ended, or its response has begun. Await each write before that.");
         }
+
         if (name == Final && _writes.ContainsKey(Final))
         {
-            throw new InvalidOperationException("CommitAsync was called twice, but there is only one final commit. Make all changes in "
+            throw new InvalidOperationException(
+                "CommitAsync was called twice, but there is only one final commit. Make all changes in "
                 + "one call, or use OnceAsync for the earlier ones.");
         }
+
         if (_writes.ContainsKey(Final))
         {
-            _lateWrite = new InvalidOperationException($"The named write '{name}' follows the final commit, so a crash could lose it. "
+            _lateWrite = new InvalidOperationException(
+                $"The named write '{name}' follows the final commit, so a crash could lose it. "
                 + "Make it before the final commit, or publish an event for it there.");
             throw _lateWrite;
         }
+
         if (_writes.ContainsKey(name))
         {
-            throw new InvalidOperationException($"This attempt has already used the name '{name}', so the write would be skipped. Give "
+            throw new InvalidOperationException(
+                $"This attempt has already used the name '{name}', so the write would be skipped. Give "
                 + $"each write its own name. In a loop, add the item's id, as in '{name}/42'.");
         }
     }

@@ -5,7 +5,10 @@ internal interface IMarkStore
 {
     /// <summary>Runs a transaction for a unit of work. The transaction may write without being repeatable.</summary>
     Task<T> TransactAsync<T>(
-        UnitOfWork? work, Func<IRawTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken);
+        UnitOfWork? work,
+        Func<IRawTransaction, Task<T>> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken);
 
     /// <summary>Returns the value of a key or a <see cref="HashField"/>, without waiting for replicas; null if it does not exist.</summary>
     Task<ReadOnlyMemory<byte>?> PeekAsync(string key, CancellationToken cancellationToken);
@@ -58,6 +61,7 @@ internal readonly record struct HashField(string Key, string Name)
         {
             return null;
         }
+
         var end = address.IndexOf('\0', 1);
         return new HashField(address[1..end], address[(end + 1)..]);
     }

@@ -22,7 +22,8 @@ internal sealed record MarkKeys(string Home, string Family, string Id)
 
     public string UnfinishedKey => $"handled:{Home}:{Family}:unfinished:{Owner}";
 
-    private string Hash { get; init; } = Base64Url.EncodeToString(SHA256.HashData(Encoding.UTF8.GetBytes(Id)).AsSpan(0, 16));
+    private string Hash { get; init; }
+        = Base64Url.EncodeToString(SHA256.HashData(Encoding.UTF8.GetBytes(Id)).AsSpan(0, 16));
 
     public string KeyIn(string partition) => $"handled:{partition}:{Family}:{Hash}";
 

@@ -31,7 +31,8 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         string[] members;
         do
         {
-            members = await store.ListUpToAsync(keys.UnfinishedKey, keys.Generation, cancellationToken).ConfigureAwait(false);
+            members = await store.ListUpToAsync(keys.UnfinishedKey, keys.Generation, cancellationToken)
+                .ConfigureAwait(false);
             await Task.WhenAll(members.Select(AbandonAsync)).ConfigureAwait(false);
         }
         while (members.Length > 0);
@@ -46,7 +47,11 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     /// <summary>Returns the state of the home hash, without waiting for replicas.</summary>
     public async Task<MarkState> PeekAsync(CancellationToken cancellationToken)
-        => MarkState.Parse(await store.PeekAsync(keys.FieldIn(keys.Home, StateField), cancellationToken).ConfigureAwait(false));
+    {
+        var stored = await store.PeekAsync(keys.FieldIn(keys.Home, StateField), cancellationToken)
+            .ConfigureAwait(false);
+        return MarkState.Parse(stored);
+    }
 
     public void Prefetch(IRawTransaction tx, string partition, string field)
     {
@@ -65,10 +70,12 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         var state = await ReadStateAsync(tx, partition).ConfigureAwait(false);
         // The home hash has no fields without a state.
         var isEmpty = partition == keys.Home && state.Phase == MarkPhase.None;
-        if (isEmpty || await tx.ReadAsync(keys.FieldIn(partition, field)).ConfigureAwait(false) is not { } value)
+        var stored = isEmpty ? null : await tx.ReadAsync(keys.FieldIn(partition, field)).ConfigureAwait(false);
+        if (stored is not { } value)
         {
             return new Mark(state, null, []);
         }
+
         var tagLength = value.Span.IndexOf((byte)'}') + 1;
         return new Mark(state, Encoding.UTF8.GetString(value.Span[..tagLength]), value[tagLength..].ToArray());
     }
@@ -88,10 +95,12 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         {
             WriteField(tx, partition, field, partition, result);
         }
+
         if (partition == keys.Home)
         {
             Advance(tx, state, isClosing ? MarkPhase.Closed : PhaseOf(field), otherPartition: null);
         }
+
         Keep(tx, partition, isClosing);
     }
 
@@ -114,13 +123,17 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         {
             return null;
         }
-        return await UpdateAsync(slot.Partition, async tx =>
+
+        return await UpdateAsync(slot.Partition, PointAsync, cancellationToken).ConfigureAwait(false);
+
+        async Task<string?> PointAsync(IRawTransaction tx)
         {
             var mark = await ReadAsync(tx, slot.Partition, slot.Field).ConfigureAwait(false);
             if (mark.State.IsClosed)
             {
                 return null;
             }
+
             if (mark.Partition is null)
             {
                 WriteField(tx, slot.Partition, slot.Field, target, []);
@@ -129,43 +142,50 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
                     Advance(tx, mark.State, PhaseOf(slot.Write), target);
                 }
             }
+
             Keep(tx, slot.Partition);
             return mark.Partition == slot.Partition ? null : mark.Partition ?? target;
-        }, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Overwrites the result of the final commit, if there is one.</summary>
     public async Task ReplaceResultAsync(byte[] result, CancellationToken cancellationToken)
     {
         var (slot, _) = await FollowCommitAsync(cancellationToken).ConfigureAwait(false);
-        await UpdateAsync(slot.Partition, async tx =>
+        await UpdateAsync(slot.Partition, ReplaceAsync, cancellationToken).ConfigureAwait(false);
+
+        async Task<bool> ReplaceAsync(IRawTransaction tx)
         {
             var mark = await ReadAsync(tx, slot.Partition, slot.Field).ConfigureAwait(false);
             if (mark.IsTaken)
             {
                 WriteField(tx, slot.Partition, slot.Field, mark.Partition ?? slot.Partition, result);
             }
+
             return true;
-        }, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Records that the work has finished, and lets the hashes in other partitions expire. The home hash stays.</summary>
     /// <remarks>The home hash is closed first. After a crash at any point, the retry finds it, and repeats only this method.</remarks>
     public async Task CloseAsync(TimeSpan window, CancellationToken cancellationToken)
     {
-        var state = await UpdateAsync(keys.Home, async tx =>
+        var state = await UpdateAsync(keys.Home, CloseHomeAsync, cancellationToken).ConfigureAwait(false);
+        await UpdateOthersAsync(state, CloseOther, cancellationToken).ConfigureAwait(false);
+
+        async Task<MarkState> CloseHomeAsync(IRawTransaction tx)
         {
             var current = await ReadStateAsync(tx, keys.Home).ConfigureAwait(false);
             Advance(tx, current, MarkPhase.Closed, otherPartition: null);
             return current;
-        }, cancellationToken).ConfigureAwait(false);
-        await Task.WhenAll(state.OtherPartitions.Select(partition => UpdateAsync(partition, tx =>
+        }
+
+        void CloseOther(IRawTransaction tx, string partition)
         {
             // Without this, a stalled instance could still write here, and nothing would remove its mark.
             tx.Write(keys.FieldIn(partition, StateField), new MarkState(MarkPhase.Closed, "").ToBytes(), null);
             tx.Expire(keys.KeyIn(partition), window);
-            return Task.FromResult(true);
-        }, cancellationToken))).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Lets all hashes expire, without recording that the work has finished. A period of zero deletes them.</summary>
@@ -176,12 +196,11 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         {
             return;
         }
-        await Task.WhenAll(state.OtherPartitions.Select(partition => UpdateAsync(partition, tx =>
-        {
-            tx.Expire(keys.KeyIn(partition), period);
-            return Task.FromResult(true);
-        }, cancellationToken))).ConfigureAwait(false);
+
+        await UpdateOthersAsync(state, Expire, cancellationToken).ConfigureAwait(false);
         await ExpireHomeAsync(period, cancellationToken).ConfigureAwait(false);
+
+        void Expire(IRawTransaction tx, string partition) => tx.Expire(keys.KeyIn(partition), period);
     }
 
     private static MarkPhase PhaseOf(string field)
@@ -196,19 +215,21 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         MarkState? closed = null;
         while (true)
         {
-            var mark = await store.TransactAsync(work, tx => ReadAsync(tx, slot.Partition, slot.Field), null, cancellationToken)
-                .ConfigureAwait(false);
+            var mark = await store.TransactAsync(
+                work, tx => ReadAsync(tx, slot.Partition, slot.Field), null, cancellationToken).ConfigureAwait(false);
             closed ??= mark.State.IsClosed ? mark.State : null;
             if (mark.Partition is null || mark.Partition == slot.Partition)
             {
                 return (slot, mark with { State = closed ?? mark.State });
             }
+
             slot = slot.Next(mark.Partition);
         }
     }
 
     /// <summary>Adds a partition to the list in the home hash. Returns false if the work has finished.</summary>
-    private Task<bool> TryListAsync(string partition, CancellationToken cancellationToken) => UpdateAsync(keys.Home, async tx =>
+    private Task<bool> TryListAsync(
+        string partition, CancellationToken cancellationToken) => UpdateAsync(keys.Home, async tx =>
     {
         var state = await ReadStateAsync(tx, keys.Home).ConfigureAwait(false);
         if (!state.IsClosed)
@@ -216,16 +237,19 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
             Advance(tx, state, MarkPhase.Open, partition);
             Keep(tx, keys.Home);
         }
+
         return !state.IsClosed;
     }, cancellationToken);
 
-    private Task<bool> ExpireHomeAsync(TimeSpan period, CancellationToken cancellationToken) => UpdateAsync(keys.Home, tx =>
+    private Task<bool> ExpireHomeAsync(
+        TimeSpan period, CancellationToken cancellationToken) => UpdateAsync(keys.Home, tx =>
     {
         tx.Expire(keys.HomeKey, period);
         if (keys.Owner is not null)
         {
             tx.Index(keys.UnfinishedKey, keys.HomeKey, null);
         }
+
         return Task.FromResult(true);
     }, cancellationToken);
 
@@ -243,14 +267,29 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         {
             next = next with { Tags = state.Tags + otherPartition };
         }
+
         if (next != state)
         {
             tx.Write(keys.FieldIn(keys.Home, StateField), next.ToBytes(), null);
         }
     }
 
+    /// <summary>Runs a transaction in each partition that the home hash lists.</summary>
+    private Task<bool[]> UpdateOthersAsync(
+        MarkState state, Action<IRawTransaction, string> change, CancellationToken cancellationToken)
+    {
+        return Task.WhenAll(state.OtherPartitions.Select(UpdateOneAsync));
+
+        Task<bool> UpdateOneAsync(string partition) => UpdateAsync(partition, tx =>
+        {
+            change(tx, partition);
+            return Task.FromResult(true);
+        }, cancellationToken);
+    }
+
     /// <summary>Runs a transaction that changes only marks.</summary>
-    private Task<T> UpdateAsync<T>(string partition, Func<IRawTransaction, Task<T>> function, CancellationToken cancellationToken)
+    private Task<T> UpdateAsync<T>(
+        string partition, Func<IRawTransaction, Task<T>> function, CancellationToken cancellationToken)
         => store.TransactAsync(work, tx =>
         {
             tx.Use(keys.KeyIn(partition));
@@ -287,11 +326,19 @@ internal sealed record MarkState(MarkPhase Phase, string Tags)
 {
     public bool IsClosed => Phase == MarkPhase.Closed;
 
-    public IEnumerable<string> OtherPartitions => Tags.Split('}', StringSplitOptions.RemoveEmptyEntries).Select(tag => tag + "}");
+    public IEnumerable<string> OtherPartitions
+        => Tags.Split('}', StringSplitOptions.RemoveEmptyEntries).Select(tag => tag + "}");
 
-    public static MarkState Parse(ReadOnlyMemory<byte>? stored) => stored is { } text
-        ? new MarkState((MarkPhase)(text.Span[0] - '0'), Encoding.UTF8.GetString(text.Span[1..]))
-        : new MarkState(MarkPhase.None, "");
+    public static MarkState Parse(ReadOnlyMemory<byte>? stored)
+    {
+        if (stored is not { } text)
+        {
+            return new MarkState(MarkPhase.None, "");
+        }
+
+        var phase = (MarkPhase)(text.Span[0] - '0');
+        return new MarkState(phase, Encoding.UTF8.GetString(text.Span[1..]));
+    }
 
     public byte[] ToBytes() => Encoding.UTF8.GetBytes($"{Phase:D}{Tags}");
 }

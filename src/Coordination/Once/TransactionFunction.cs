@@ -13,8 +13,10 @@ internal static class TransactionFunction
         ArgumentNullException.ThrowIfNull(transaction);
         if (transaction.Method.IsDefined(typeof(AsyncStateMachineAttribute), inherit: false))
         {
-            throw new ArgumentException("The function is 'async void', so it cannot be awaited. Let it return Task.", nameof(transaction));
+            throw new ArgumentException(
+                "The function is 'async void', so it cannot be awaited. Let it return Task.", nameof(transaction));
         }
+
         return tx =>
         {
             transaction(tx);
@@ -26,10 +28,12 @@ internal static class TransactionFunction
     {
         ArgumentNullException.ThrowIfNull(transaction);
         var type = typeof(T);
-        var isValueTask = type == typeof(ValueTask) || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(ValueTask<>));
+        var definition = type.IsGenericType ? type.GetGenericTypeDefinition() : type;
+        var isValueTask = definition == typeof(ValueTask) || definition == typeof(ValueTask<>);
         if (isValueTask || type.IsAssignableTo(typeof(Task)))
         {
-            throw new ArgumentException("The function's result is a task that nobody awaits. Await it inside.", nameof(transaction));
+            throw new ArgumentException(
+                "The function's result is a task that nobody awaits. Await it inside.", nameof(transaction));
         }
     }
 }

@@ -75,7 +75,10 @@ internal class UnitOfWork : IDisposable
 
     /// <inheritdoc cref="AttemptContext.OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> function, TransactionOptions? options, CancellationToken cancellationToken)
+        string name,
+        Func<IRedisTransaction, Task> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(name.Length, MaxNameLength, nameof(name));
@@ -86,13 +89,17 @@ internal class UnitOfWork : IDisposable
     /// <summary>Runs the application's final commit. If it throws, the caller can retry.</summary>
     /// <returns>true if this call has committed; false if the work had already finished.</returns>
     public Task<bool> CommitAsync(
-        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
         => Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
 
     /// <summary>Makes the final commit, also after the attempt has ended, and stores the bytes that its function returns.</summary>
     /// <inheritdoc cref="CommitAsync"/>
     public async Task<bool> FinishAsync(
-        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
         var isApplied = await WriteAsync(CommitField, function, options, cancellationToken).ConfigureAwait(false);
         HasCommitted = true;
@@ -107,6 +114,7 @@ internal class UnitOfWork : IDisposable
         {
             return null;
         }
+
         MayHaveMarks = true;
         return await Marks.FindCommitAsync(cancellationToken).ConfigureAwait(false);
     }
@@ -123,19 +131,24 @@ internal class UnitOfWork : IDisposable
     }
 
     private async Task<bool> WriteAsync(
-        string field, Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        string field,
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
         if (options is { IsRepeatable: true })
         {
-            throw new ArgumentException("A named write or a final commit happens once, so it cannot be repeatable.", nameof(options));
+            throw new ArgumentException(
+                "A named write or a final commit happens once, so it cannot be repeatable.", nameof(options));
         }
+
         MayHaveMarks = true;
         var slot = new MarkSlot(Marks.Keys.Home, field);
         string? wanted = null;
         while (slot.Step < MaxSteps)
         {
-            var outcome = await _store.TransactAsync(this, tx => RunAsync(tx, slot, function), options, cancellationToken)
-                .ConfigureAwait(false);
+            var outcome = await _store.TransactAsync(
+                this, tx => RunAsync(tx, slot, function), options, cancellationToken).ConfigureAwait(false);
             var next = outcome.Recorded;
             if (outcome.Chosen is { } chosen)
             {
@@ -144,26 +157,33 @@ internal class UnitOfWork : IDisposable
                 {
                     break;
                 }
+
                 if (chosen != Marks.Keys.Home && OtherPartitionRemedy is { } remedy)
                 {
                     throw new PartitionException(
                         $"Nothing was written, because the commit uses {chosen} instead of {Marks.Keys.Home}. {remedy}");
                 }
+
                 next = await Marks.ForwardAsync(slot, chosen, cancellationToken).ConfigureAwait(false);
             }
+
             if (next is null)
             {
                 IsClosedAtHome |= outcome.IsClosed && slot.Step == 0;
                 return outcome.IsApplied;
             }
+
             slot = slot.Next(next);
         }
-        throw new PartitionException($"The write '{field}' keeps changing its partition. Do not create random ids in its function.");
+
+        throw new PartitionException(
+            $"The write '{field}' keeps changing its partition. Do not create random ids in its function.");
     }
 
     /// <summary>Runs the application's function, and then keeps its changes only if the write has no mark yet.</summary>
     /// <remarks>The mark is awaited last, so that its read shares a round trip with the function's first read.</remarks>
-    private async Task<Outcome> RunAsync(IRawTransaction tx, MarkSlot slot, Func<IRedisTransaction, Task<byte[]>> function)
+    private async Task<Outcome> RunAsync(
+        IRawTransaction tx, MarkSlot slot, Func<IRedisTransaction, Task<byte[]>> function)
     {
         var partition = slot.Partition;
         var field = slot.Field;
@@ -179,6 +199,7 @@ internal class UnitOfWork : IDisposable
         {
             failure = ExceptionDispatchInfo.Capture(e);
         }
+
         tx.AllowedPartition = null;
         if (tx.Partition is { } chosen && chosen != partition)
         {
@@ -195,14 +216,17 @@ internal class UnitOfWork : IDisposable
             {
                 Writes.ThrowIfWriteCameLate();
             }
+
             Marks.Write(tx, partition, field, result, mark.State);
             return new Outcome { IsApplied = true, IsClosed = isAlone && field == Marks.FinalCommit };
         }
+
         tx.DiscardChanges();
         if (mark.State.IsClosed)
         {
             return new Outcome { IsClosed = isAlone };
         }
+
         Marks.Keep(tx, partition);
         return new Outcome { Recorded = mark.Partition == partition ? null : mark.Partition };
     }

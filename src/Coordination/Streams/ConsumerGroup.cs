@@ -72,7 +72,8 @@ internal sealed class ConsumerGroup(
         if (failure is null && startsAtEnd)
         {
             Task creating = Task.WhenAll(stream.Parts.Select(
-                part => RedisConsumerGroups.CreateAsync(deployment, part, options.Group, options.StartAt, cancellationToken)));
+                part => RedisConsumerGroups.CreateAsync(
+                    deployment, part, options.Group, options.StartAt, cancellationToken)));
             await creating.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -106,7 +107,8 @@ internal sealed class ConsumerGroup(
             if (!stopping.IsCancellationRequested)
             {
                 Failures.Report(whole, Work, failure, LogLevel.Warning);
-                await Task.Delay(s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(
+                    s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
@@ -159,7 +161,8 @@ internal sealed class ConsumerGroup(
             return;
         }
 
-        var partitions = new PartitionAssignment(deployment, stream, options, _consumer, SuperviseAsync, Failures, clock, logger);
+        var partitions = new PartitionAssignment(
+            deployment, stream, options, _consumer, SuperviseAsync, Failures, clock, logger);
         await partitions.RunAsync(stopping).ConfigureAwait(false);
 
         Task SuperviseAsync(int partition, PartitionFence? fence, CancellationToken until)

@@ -135,22 +135,27 @@ public class ConsumerGroupOptions
         ArgumentException.ThrowIfNullOrWhiteSpace(Group);
         if (StreamKeys.GroupOf(Group) != Group)
         {
-            throw new ArgumentException($"The name '{Group}' must not end with '#' and a number, which marks restarted groups.", nameof(Group));
+            throw new ArgumentException(
+                $"The name '{Group}' must not end with '#' and a number, which marks restarted groups.", nameof(Group));
         }
+
         if (Consumer is not null)
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(Consumer);
         }
+
         OptionRange.Check(BatchSize, 1, MaxCount);
         // Each handler needs a worker, and each partition has workers of its own.
         OptionRange.Check(MaxConcurrency, 1, MaxCount);
-        OptionRange.Check(MaxGroupConcurrency ?? 1, 1, ConcurrencyLimit.HighestPermitLimit, nameof(MaxGroupConcurrency));
+        OptionRange.Check(
+            MaxGroupConcurrency ?? 1, 1, ConcurrencyLimit.HighestPermitLimit, nameof(MaxGroupConcurrency));
         OptionRange.Check(MaxGroupRate ?? 1, 0.001, 1_000_000, nameof(MaxGroupRate));
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
         OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));
         OptionRange.Check(MaxPending, 1, int.MaxValue);
-        OptionRange.CheckTime(HandlerTimeout ?? TimeSpan.FromHours(1), TimeSpan.FromMilliseconds(1), option: nameof(HandlerTimeout));
+        OptionRange.CheckTime(
+            HandlerTimeout ?? TimeSpan.FromHours(1), TimeSpan.FromMilliseconds(1), option: nameof(HandlerTimeout));
         OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));
         OptionRange.CheckTime(BlockTimeout, TimeSpan.FromMilliseconds(10), OptionRange.MaxReplyTime);
         // With partitions, this is also the TTL of their leases.

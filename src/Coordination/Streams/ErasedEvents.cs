@@ -22,7 +22,8 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
     {
         try
         {
-            if (StreamFields.Find(fields, StreamFields.RawEventType) == type.Name && type.Decode(fields) is TEvent found && predicate(found))
+            if (StreamFields.Find(fields, StreamFields.RawEventType) == type.Name
+                && type.Decode(fields) is TEvent found && predicate(found))
             {
                 Found++;
                 return true;
@@ -32,6 +33,7 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
         {
             Found++;
         }
+
         return false;
     }
 }

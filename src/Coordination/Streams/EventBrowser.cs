@@ -38,20 +38,31 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     // Each pending entry needs a command of its own, so nothing limits their total size.
     private const int MaxPending = 16;
 
-    private static readonly RedisScript s_entries = RedisScript.Load<EventBrowser>("read-entries", repeatable: true).ForAnyRegion();
-    private static readonly RedisScript s_scheduled = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_entries
+        = RedisScript.Load<EventBrowser>("read-entries", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_scheduled
+        = RedisScript.Load<EventBrowser>("list-scheduled", repeatable: true).ForAnyRegion();
 
     /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
-    public async Task<(string[] Groups, long Length, long Dead)> DescribeAsync(string stream, CancellationToken cancellationToken)
+    public async Task<(string[] Groups, long Length, long Dead)> DescribeAsync(
+        string stream, CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
-        var names = await Task.WhenAll(parts.Select(part => RedisConsumerGroups.NamesAsync(deployment, part, cancellationToken)))
-            .ConfigureAwait(false);
-        var lengths = await Task.WhenAll(parts.Select(part => RunAsync(part, database => Task.WhenAll(
-            database.StreamLengthAsync(part.Key, Flags), database.StreamLengthAsync(StreamKeys.DeadLettersOf(part.Key), Flags)),
-            cancellationToken))).ConfigureAwait(false);
-        return ([.. names.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal)],
-            lengths.Sum(ofPart => ofPart[0]), lengths.Sum(ofPart => ofPart[1]));
+        var naming = parts.Select(part => RedisConsumerGroups.NamesAsync(deployment, part, cancellationToken));
+        var names = await Task.WhenAll(naming).ConfigureAwait(false);
+        string[] groups = [.. names.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal)];
+
+        var length = await SumLengthsAsync(part => part.Key).ConfigureAwait(false);
+        var dead = await SumLengthsAsync(part => StreamKeys.DeadLettersOf(part.Key)).ConfigureAwait(false);
+        return (groups, length, dead);
+
+        async Task<long> SumLengthsAsync(Func<StreamPart, string> keyOf)
+        {
+            var counting = parts.Select(
+                part => RunAsync(part, database => database.StreamLengthAsync(keyOf(part), Flags), cancellationToken));
+            var lengths = await Task.WhenAll(counting).ConfigureAwait(false);
+            return lengths.Sum();
+        }
     }
 
     /// <summary>Reads one partition after another. Dead and done events come newest first, and the others oldest first.</summary>
@@ -68,11 +79,16 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             first = events.StreamOf(query.Stream).Layout.NumberOf(query.PartitionKey);
             last = first;
         }
+
         for (var number = first; number <= last; number++, position = null)
         {
             var part = parts[number];
-            var group = query.State is EventState.Dead or EventState.Scheduled ? null
-                : await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
+            StreamGroupInfo? group = null;
+            if (query.State is not (EventState.Dead or EventState.Scheduled))
+            {
+                group = await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
+            }
+
             while (await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false) is [_, ..] rows)
             {
                 foreach (var row in rows)
@@ -80,6 +96,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                     position = row.Position;
                     yield return (IsSelected(query, row.Event) ? row.Event : null, $"{number}/{position}");
                 }
+
                 if (query.IsSingle)
                 {
                     yield break;
@@ -89,15 +106,18 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     /// <summary>Asks the instance that waits to retry an entry to retry it now. Returns false if the entry is not pending.</summary>
-    public async Task<bool> RetryAsync(StreamPart part, string group, string entryId, CancellationToken cancellationToken)
+    public async Task<bool> RetryAsync(
+        StreamPart part, string group, string entryId, CancellationToken cancellationToken)
     {
         if (await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false) is not { } info
             || await ListPendingAsync(part, info, entryId, entryId, 1, cancellationToken).ConfigureAwait(false) is [])
         {
             return false;
         }
+
         var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
-        await RunAsync(part, database => database.PublishAsync(channel, WakeUps.RetryOf(group) + entryId), cancellationToken)
+        await RunAsync(
+            part, database => database.PublishAsync(channel, WakeUps.RetryOf(group) + entryId), cancellationToken)
             .ConfigureAwait(false);
         return true;
     }
@@ -105,9 +125,19 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     /// <summary>Reads the first entries of a range, up to about 256 KB. Only an empty result means that the range has ended.</summary>
     /// <remarks>If the range ends with <c>-</c>, the newest entries come first.</remarks>
     public static async Task<StreamEntryReply[]> RangeAsync(
-        RedisDeployment deployment, RedisKey key, string start, string end, int count, bool isWhole, CancellationToken cancellationToken)
-        => StreamEntryReply.ParseAll(await deployment
-            .EvaluateAsync(s_entries, [key], [start, end, count, end == "-", isWhole], cancellationToken).ConfigureAwait(false));
+        RedisDeployment deployment,
+        RedisKey key,
+        string start,
+        string end,
+        int count,
+        bool isWhole,
+        CancellationToken cancellationToken)
+    {
+        RedisValue[] arguments = [start, end, count, end == "-", isWhole];
+        var reply = await deployment.EvaluateAsync(s_entries, [key], arguments, cancellationToken)
+            .ConfigureAwait(false);
+        return StreamEntryReply.ParseAll(reply);
+    }
 
     private static (int Part, string? Position) Parse(string? cursor, EventState state)
     {
@@ -115,14 +145,31 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         {
             return (0, null);
         }
+
         if (cursor.Split('/', 2) is [var part, var position]
-            && int.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n)
-            && (state != EventState.Scheduled ? StreamEntryId.IsValid(position)
-                : position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _)))
+            && int.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+            && IsPosition(position, state))
         {
-            return (n, position);
+            return (number, position);
         }
+
         throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    }
+
+    private static bool IsPosition(string position, EventState state)
+    {
+        if (state != EventState.Scheduled)
+        {
+            return StreamEntryId.IsValid(position);
+        }
+
+        return position.Split('/', 2) is [var due, _] && long.TryParse(due, CultureInfo.InvariantCulture, out _);
+    }
+
+    private static Row DeadLetterRowOf(StreamPart part, StreamEntryReply entry)
+    {
+        var letter = RedisDeadLetters.Read(part, entry);
+        return new Row(entry.Id, letter is null ? null : StoredEvent.Of(letter));
     }
 
     private static bool IsSelected(EventQuery query, StoredEvent? stored)
@@ -131,16 +178,30 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         {
             return false;
         }
+
         var addressee = stored.Group ?? stored.Fields.GetValueOrDefault(StreamFields.OnlyFor);
         return query.Group is null || addressee is null || addressee == query.Group;
     }
 
     private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
-        => new(RedisDeadLetters.IdOf(part, entry.Id), StreamFields.AppendedAt(entry.Id), StreamFields.ToText(entry.Fields));
+        => new(
+            RedisDeadLetters.IdOf(part, entry.Id),
+            StreamFields.AppendedAt(entry.Id),
+            StreamFields.ToText(entry.Fields));
 
-    private async Task<StreamGroupInfo?> FindGroupAsync(StreamPart part, string? group, CancellationToken cancellationToken)
-        => (await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false))
-            .Where(info => StreamKeys.GroupOf(info.Name) == group).Cast<StreamGroupInfo?>().FirstOrDefault();
+    private async Task<StreamGroupInfo?> FindGroupAsync(
+        StreamPart part, string? group, CancellationToken cancellationToken)
+    {
+        foreach (var info in await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false))
+        {
+            if (StreamKeys.GroupOf(info.Name) == group)
+            {
+                return info;
+            }
+        }
+
+        return null;
+    }
 
     private async Task<Row[]> ReadRowsAsync(
         EventQuery query, StreamPart part, StreamGroupInfo? group, string? position, CancellationToken token)
@@ -151,19 +212,22 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
             case EventState.Scheduled:
                 return await ScheduledAsync(query, part, position, token).ConfigureAwait(false);
             case EventState.Dead:
-                var letters = await ReadRangeAsync(StreamKeys.DeadLettersOf(part.Key), start ?? "+", "-").ConfigureAwait(false);
-                return Array.ConvertAll(
-                    letters, entry => new Row(entry.Id, RedisDeadLetters.Read(part, entry) is { } letter ? StoredEvent.Of(letter) : null));
+                var letters = await ReadRangeAsync(StreamKeys.DeadLettersOf(part.Key), start ?? "+", "-")
+                    .ConfigureAwait(false);
+                return Array.ConvertAll(letters, entry => DeadLetterRowOf(part, entry));
             case EventState.Waiting:
-                var waiting = await ReadRangeAsync(part.Key, start ?? $"({group?.LastDeliveredId ?? "0-0"}", "+").ConfigureAwait(false);
+                start ??= $"({group?.LastDeliveredId ?? "0-0"}";
+                var waiting = await ReadRangeAsync(part.Key, start, "+").ConfigureAwait(false);
                 return Array.ConvertAll(waiting, entry => new Row(entry.Id, EventOf(part, entry)));
             case EventState.Done when group is { } found:
-                var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-").ConfigureAwait(false);
+                var delivered = await ReadRangeAsync(part.Key, start ?? found.LastDeliveredId!, "-")
+                    .ConfigureAwait(false);
                 return await DoneAsync(query, part, found, delivered, token).ConfigureAwait(false);
             case EventState.Pending when group is { } found:
-                var pending = await ListPendingAsync(part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token)
+                var pending = await ListPendingAsync(
+                    part, found, start ?? "-", "+", query.IsSingle ? 1 : MaxPending, token).ConfigureAwait(false);
+                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, found, reply, token)))
                     .ConfigureAwait(false);
-                return await Task.WhenAll(pending.Select(reply => PendingAsync(query, part, found, reply, token))).ConfigureAwait(false);
             default:
                 return [];
         }
@@ -175,33 +239,44 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     private async Task<Row[]> DoneAsync(
         EventQuery query, StreamPart part, StreamGroupInfo group, StreamEntryReply[] entries, CancellationToken token)
     {
-        // A deleted entry can still be pending, so the range can have more pending ids than entries.
-        var pending = entries.Length == 0 || group.PendingMessageCount == 0 ? []
-            : (await ListPendingAsync(part, group, entries[^1].Id, entries[0].Id, 2 * MaxEntries, token).ConfigureAwait(false))
-                .Select(entry => (string)entry[0]!).ToHashSet();
-        return await Task.WhenAll(entries.Select(async entry =>
+        HashSet<string> pending = [];
+        if (entries.Length > 0 && group.PendingMessageCount > 0)
+        {
+            // A deleted entry can still be pending, so the range can have more pending ids than entries.
+            var replies = await ListPendingAsync(part, group, entries[^1].Id, entries[0].Id, 2 * MaxEntries, token)
+                .ConfigureAwait(false);
+            pending = [.. replies.Select(reply => (string)reply[0]!)];
+        }
+
+        return await Task.WhenAll(entries.Select(RowOfAsync)).ConfigureAwait(false);
+
+        async Task<Row> RowOfAsync(StreamEntryReply entry)
         {
             var stored = pending.Contains(entry.Id) ? null : EventOf(part, entry);
+
             // Looking up the failure costs a command, so a list of many events does without it.
             if ((query.Id is not null || query.IsSingle) && IsSelected(query, stored))
             {
                 stored = await WithFailureAsync(stored!, part, query.Group!, entry.Id, token).ConfigureAwait(false);
             }
+
             return new Row(entry.Id, stored);
-        })).ConfigureAwait(false);
+        }
     }
 
     private async Task<Row> PendingAsync(
         EventQuery query, StreamPart part, StreamGroupInfo group, RedisResult reply, CancellationToken token)
     {
         var id = (string)reply[0]!;
-        if (await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false) is not [var entry])
+        var entries = await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false);
+        if (entries is not [var entry])
         {
             return new Row(id, null);
         }
 
         var key = StreamKeys.AttemptsOf(part.Key, group.Name);
-        var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token).ConfigureAwait(false);
+        var record = await RunAsync(part, database => database.HashGetAsync(key, id, Flags), token)
+            .ConfigureAwait(false);
         var stored = EventOf(part, entry) with
         {
             Consumer = (string?)reply[1],
@@ -214,20 +289,28 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         StoredEvent stored, StreamPart part, string group, string entryId, CancellationToken token)
     {
         var key = StreamKeys.FailureOf(part.Key, group, entryId);
-        var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token).ConfigureAwait(false);
+        var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token)
+            .ConfigureAwait(false);
         return stored with { Error = failure?.Split('\n')[0].TrimEnd(), StackTrace = failure };
     }
 
     private async Task<RedisResult[]> ListPendingAsync(
         StreamPart part, StreamGroupInfo group, string from, string to, int count, CancellationToken cancellationToken)
-        => (RedisResult[])(await RunAsync(
-            part, database => database.ExecuteAsync("XPENDING", [(RedisKey)part.Key, group.Name, from, to, count], Flags),
-            cancellationToken).ConfigureAwait(false))!;
-
-    private async Task<Row[]> ScheduledAsync(EventQuery query, StreamPart part, string? position, CancellationToken token)
     {
-        RedisValue[] arguments = [query.IsSingle ? 1 : MaxTimers, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
-        var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token).ConfigureAwait(false);
+        object[] arguments = [(RedisKey)part.Key, group.Name, from, to, count];
+        var reply = await RunAsync(
+            part, database => database.ExecuteAsync("XPENDING", arguments, Flags), cancellationToken)
+            .ConfigureAwait(false);
+        return (RedisResult[])reply!;
+    }
+
+    private async Task<Row[]> ScheduledAsync(
+        EventQuery query, StreamPart part, string? position, CancellationToken token)
+    {
+        var count = query.IsSingle ? 1 : MaxTimers;
+        RedisValue[] arguments = [count, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
+        var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token)
+            .ConfigureAwait(false);
         return Array.ConvertAll(StreamEntryReply.ParseAll(reply), timer =>
         {
             var dueAndId = timer.Id.Split('/', 2);

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
 using StackExchange.Redis;
 
@@ -31,8 +32,8 @@ internal sealed class EventEncoding
     // System.Text.Json does not distinguish these types from strings, but their JSON is usually a number, an object or an array.
     private static readonly HashSet<Type> s_json =
     [
-        typeof(Half), typeof(Int128), typeof(UInt128), typeof(JsonElement), typeof(JsonDocument), typeof(System.Text.Json.Nodes.JsonNode),
-        typeof(System.Text.Json.Nodes.JsonObject), typeof(System.Text.Json.Nodes.JsonArray), typeof(System.Text.Json.Nodes.JsonValue),
+        typeof(Half), typeof(Int128), typeof(UInt128), typeof(JsonElement), typeof(JsonDocument), typeof(JsonNode),
+        typeof(JsonObject), typeof(JsonArray), typeof(JsonValue),
     ];
 
     [ThreadStatic]
@@ -56,15 +57,24 @@ internal sealed class EventEncoding
         {
             throw new ArgumentException($"The event '{eventType}' must be a JSON object, not an array.", nameof(json));
         }
+
         if (json.Properties.FirstOrDefault(p => StreamFields.IsMetadata(p.Name)) is { } clashing)
         {
-            throw new ArgumentException($"The property '{clashing.Name}' has the name of a metadata field.", nameof(json));
+            throw new ArgumentException(
+                $"The property '{clashing.Name}' has the name of a metadata field.", nameof(json));
         }
+
         _eventType = eventType;
         _json = json;
         // The serializer writes properties in this order, so IndexOf usually finds them at the first attempt.
-        _properties = [.. json.Properties.Where(p => !p.IsExtensionData).OrderBy(p => p.Order).Select(p => new Property(
-            p.Name, StreamFields.Raw(p.Name), JsonEncodedText.Encode(p.Name, json.Options.Encoder), FormOf(p.PropertyType)))];
+        var ordered = json.Properties.Where(property => !property.IsExtensionData).OrderBy(property => property.Order);
+        _properties = [.. ordered.Select(Describe)];
+
+        Property Describe(JsonPropertyInfo property) => new(
+            property.Name,
+            StreamFields.Raw(property.Name),
+            JsonEncodedText.Encode(property.Name, json.Options.Encoder),
+            FormOf(property.PropertyType));
     }
 
     /// <summary>Specifies how a property is written as text.</summary>
@@ -88,6 +98,7 @@ internal sealed class EventEncoding
         {
             throw new InvalidOperationException($"The event '{_eventType}' is not a JSON object.");
         }
+
         ArrayBufferWriter<byte>? others = null;
         var maxCount = fields.Count + (2 * MaxReadableFields);
         var expected = 0;
@@ -97,17 +108,20 @@ internal sealed class EventEncoding
             var index = IndexOf(ref reader, expected);
             expected = index + 1;
             reader.Read();
-            if (index >= 0 && fields.Count < maxCount && ReadableText(ref reader, json, _properties[index].Form) is { } text)
+            if (index >= 0
+                && fields.Count < maxCount && ReadableText(ref reader, json, _properties[index].Form) is { } text)
             {
                 fields.Add(_properties[index].Raw);
                 fields.Add(text);
                 continue;
             }
+
             reader.Skip();
             others ??= new ArrayBufferWriter<byte>(64);
             others.Write(others.WrittenCount == 0 ? "{"u8 : ","u8);
             others.Write(json[start..(int)reader.BytesConsumed]);
         }
+
         if (others is not null)
         {
             others.Write("}"u8);
@@ -133,10 +147,12 @@ internal sealed class EventEncoding
                     property.WriteTo(writer);
                 }
             }
+
             foreach (var property in _properties)
             {
                 WriteReadable(writer, property, StreamFields.Find(fields, property.Raw));
             }
+
             writer.WriteEndObject();
             writer.Flush();
             return JsonSerializer.Deserialize(buffer.WrittenSpan, _json) ?? throw new StreamDecodeException($"'{_eventType}' is empty");
@@ -158,11 +174,13 @@ internal sealed class EventEncoding
         {
             return null;
         }
+
         if (reader.TokenType == JsonTokenType.String)
         {
             var text = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan.ToArray();
             return IsString(form, text) ? text : null;
         }
+
         var start = (int)reader.TokenStartIndex;
         var end = reader;
         end.Skip();
@@ -171,6 +189,7 @@ internal sealed class EventEncoding
         {
             return null;
         }
+
         reader = end;
         return raw.ToArray();
     }
@@ -181,6 +200,7 @@ internal sealed class EventEncoding
         {
             return;
         }
+
         writer.WritePropertyName(property.Encoded);
         var text = ((ReadOnlyMemory<byte>)field).Span;
         if (!IsString(property.Form, text))
@@ -217,6 +237,7 @@ internal sealed class EventEncoding
                 return index;
             }
         }
+
         return -1;
     }
 
@@ -238,11 +259,19 @@ internal sealed class EventEncoding
         {
             return Form.NameOrNumber;
         }
-        return Type.GetTypeCode(type) is TypeCode.String or TypeCode.Char or TypeCode.DateTime
-            || (Type.GetTypeCode(type) == TypeCode.Object && !s_json.Contains(type)
-            && _json.Options.GetTypeInfo(type).Kind == JsonTypeInfoKind.None)
-            ? Form.Text
-            : Form.Json;
+
+        var code = Type.GetTypeCode(type);
+        if (code is TypeCode.String or TypeCode.Char or TypeCode.DateTime)
+        {
+            return Form.Text;
+        }
+
+        if (code != TypeCode.Object || s_json.Contains(type))
+        {
+            return Form.Json;
+        }
+
+        return _json.Options.GetTypeInfo(type).Kind == JsonTypeInfoKind.None ? Form.Text : Form.Json;
     }
 
     private sealed record Property(string Name, RedisValue Raw, JsonEncodedText Encoded, Form Form);

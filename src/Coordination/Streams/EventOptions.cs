@@ -63,7 +63,8 @@ public sealed class EventOptions<T> : EventOptions
 
     internal override Func<object, string?>? PartitionKeyOf => PartitionKey is { } key ? value => key((T)value) : null;
 
-    internal override Func<object, string?>? OrderingKeyOf => OrderingKey is { } key ? value => key((T)value) : PartitionKeyOf;
+    internal override Func<object, string?>? OrderingKeyOf
+        => OrderingKey is { } key ? value => key((T)value) : PartitionKeyOf;
 
     /// <summary>Lets handlers read an earlier schema version, which stored events and old instances may still have.</summary>
     /// <typeparam name="TEarlier">The type that describes the earlier schema.</typeparam>

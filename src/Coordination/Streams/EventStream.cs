@@ -9,8 +9,14 @@ internal sealed class EventStream
     {
         Name = name;
         Layout = new PartitionLayout(name, partitions, type, isNamed);
-        Parts = partitions is null ? [new StreamPart(HashTag.OrDefault(name), name, null)]
-            : [.. Layout.Tags.Select((tag, number) => new StreamPart($"{name}:{tag}", name, partitions.Count > 1 ? number : null))];
+        if (partitions is null)
+        {
+            Parts = [new StreamPart(HashTag.OrDefault(name), name, null)];
+            return;
+        }
+
+        var isNumbered = partitions.Count > 1;
+        Parts = [.. Layout.Tags.Select((tag, number) => new StreamPart($"{name}:{tag}", name, isNumbered ? number : null))];
     }
 
     public string Name { get; }

@@ -23,12 +23,15 @@ internal sealed class EventType
         OrderingKeyOf = options.OrderingKeyOf;
         if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
         {
-            throw new InvalidOperationException($"The Version of the event {type} must be at least 1, and above each version in Upcast.");
+            throw new InvalidOperationException(
+                $"The Version of the event {type} must be at least 1, and above each version in Upcast.");
         }
+
         _schema = new Schema(type, json);
         _encoding = new EventEncoding(Name, _schema.Json);
         _earlier = options.Upcasts.ToDictionary(
-            earlier => earlier.Key, earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
+            earlier => earlier.Key,
+            earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
     }
 
     public Type Type { get; }
@@ -45,9 +48,11 @@ internal sealed class EventType
     /// <summary>Returns the partition key of an event; null if the stream has no partitions.</summary>
     /// <exception cref="ArgumentException">The event's partition key is null.</exception>
     public string? PartitionKeyOf(object value) => Stream.Layout.Partitions is null ? null
-        : _partitionKeyOf!(value) ?? throw new ArgumentException($"The PartitionKey of this {Type} is null.", nameof(value));
+        : _partitionKeyOf!(value) ?? throw new ArgumentException(
+            $"The PartitionKey of this {Type} is null.", nameof(value));
 
-    public StreamPart PartOf(string? partitionKey) => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+    public StreamPart PartOf(string? partitionKey)
+        => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
 
     /// <summary>Returns the alternating field names and values of an event's entry.</summary>
     /// <param name="value">The event.</param>
@@ -56,7 +61,11 @@ internal sealed class EventType
     /// <param name="headers">The headers; null if there are none.</param>
     /// <param name="span">The span that becomes the parent of the handlers' spans; null if there is none.</param>
     public RedisValue[] Encode(
-        object value, string eventId, DateTimeOffset occurredAt, IReadOnlyDictionary<string, string>? headers, Activity? span)
+        object value,
+        string eventId,
+        DateTimeOffset occurredAt,
+        IReadOnlyDictionary<string, string>? headers,
+        Activity? span)
     {
         _schema.CheckFirstValue(value);
         var fields = new List<RedisValue>(24);
@@ -75,6 +84,7 @@ internal sealed class EventType
         {
             return _encoding.Decode(fields);
         }
+
         var isNumber = version.TryParse(out int number);
         if (!isNumber || !_earlier.TryGetValue(number, out var earlier))
         {
@@ -85,6 +95,7 @@ internal sealed class EventType
                 IsNewerVersion = isNumber && number > Version,
             };
         }
+
         var old = earlier.Encoding.Decode(fields);
         try
         {

@@ -15,7 +15,10 @@ internal sealed class EventTypes
 
     /// <exception cref="InvalidOperationException">The options of an event type are invalid.</exception>
     public EventTypes(
-        IReadOnlyDictionary<Type, EventOptions> configured, JsonSerializerOptions json, TimeSpan retentionPeriod, IEnumerable<Type> handled)
+        IReadOnlyDictionary<Type, EventOptions> configured,
+        JsonSerializerOptions json,
+        TimeSpan retentionPeriod,
+        IEnumerable<Type> handled)
     {
         _configured = configured;
         _json = StoredJson.From(json);
@@ -24,6 +27,7 @@ internal sealed class EventTypes
         {
             TypeName.ThrowIfNotRoot(type, Of(type).Type);
         }
+
         foreach (var type in handled)
         {
             Of(type);
@@ -54,6 +58,7 @@ internal sealed class EventTypes
         {
             all._streams.TryAdd(stream.Name, stream);
         }
+
         return all;
     }
 
@@ -67,7 +72,8 @@ internal sealed class EventTypes
         return found.Parts;
     }
 
-    private static string StreamNameOf(Type type, EventOptions options) => options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
+    private static string StreamNameOf(Type type, EventOptions options)
+        => options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
 
     private EventType Add(Type type)
     {
@@ -77,9 +83,11 @@ internal sealed class EventTypes
             var concreteBase = Reflected.AncestorsOf(declared).FirstOrDefault(ancestor => !ancestor.IsAbstract);
             if (concreteBase is not null && !_configured.ContainsKey(declared))
             {
-                throw new InvalidOperationException($"Handlers of {concreteBase} would never get the event {declared}. List it there "
+                throw new InvalidOperationException(
+                    $"Handlers of {concreteBase} would never get the event {declared}. List it there "
                     + "with [JsonDerivedType], or give it a stream of its own with ConfigureEvent.");
             }
+
             if (!_types.TryGetValue(declared, out var added))
             {
                 var options = _configured.GetValueOrDefault(declared) ?? new EventOptions();
@@ -89,7 +97,10 @@ internal sealed class EventTypes
                     throw TypeName.Clash(added.Name, other.Type, declared);
                 }
             }
-            return _types[type] = _types[declared] = added;
+
+            _types[declared] = added;
+            _types[type] = added;
+            return added;
         }
     }
 
@@ -98,13 +109,18 @@ internal sealed class EventTypes
         var name = StreamNameOf(type, options);
         if (string.IsNullOrWhiteSpace(name) || (options.Partitions is not null && name.AsSpan().ContainsAny('{', '}')))
         {
-            throw new InvalidOperationException($"The Stream of {type} must not be empty. With Partitions, it must not contain braces.");
+            throw new InvalidOperationException(
+                $"The Stream of {type} must not be empty. With Partitions, it must not contain braces.");
         }
+
         if (options.RetentionPeriod < TimeSpan.Zero || options.DeadLetterRetentionPeriod < TimeSpan.Zero)
         {
-            throw new InvalidOperationException($"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
+            throw new InvalidOperationException(
+                $"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
         }
-        var sharing = _configured.Where(other => StreamNameOf(other.Key, other.Value) == name).Select(other => other.Value).ToList();
+
+        var sharing = _configured.Where(
+            other => StreamNameOf(other.Key, other.Value) == name).Select(other => other.Value).ToList();
         var isNamed = (options.Name ?? options.Stream) is not null;
         var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, type, isNamed)
         {
@@ -113,7 +129,12 @@ internal sealed class EventTypes
             RetentionPeriod = sharing.Max(other => other.RetentionPeriod) ?? _retentionPeriod,
             DeadLetterRetentionPeriod = sharing.Max(other => other.DeadLetterRetentionPeriod),
         });
-        return stream.Layout.Partitions == options.Partitions ? stream
-            : throw new InvalidOperationException($"All event types in the stream '{name}' need the same Partitions, but {type} differs.");
+        if (stream.Layout.Partitions != options.Partitions)
+        {
+            throw new InvalidOperationException(
+                $"All event types in the stream '{name}' need the same Partitions, but {type} differs.");
+        }
+
+        return stream;
     }
 }

@@ -36,7 +36,10 @@ public sealed class EventBatch<T>
     internal EventBatch(BatchDelivery batch)
     {
         _batch = batch;
-        Events = [.. batch.Deliveries.Select(delivery => new BatchedEvent<T>((T)delivery.Event!, delivery.Context with { Work = null }))];
+        Events = [.. batch.Deliveries.Select(EventOf)];
+
+        static BatchedEvent<T> EventOf(Delivery delivery) => new(
+            (T)delivery.Event!, delivery.Context with { Work = null });
     }
 
     /// <summary>Gets one or more events of one partition. Events with the same ordering key are in the order of their stream.</summary>
@@ -56,7 +59,9 @@ public sealed class EventBatch<T>
     /// <exception cref="InvalidOperationException">The handler has ended, or has already made its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> CommitAsync(
-        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(transaction);
         return _batch.CommitAsync(transaction, options, cancellationToken);
@@ -69,7 +74,9 @@ public sealed class EventBatch<T>
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     [OverloadResolutionPriority(1)]
     public Task<bool> CommitAsync(
-        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Action<IRedisTransaction> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -79,6 +86,8 @@ public sealed class EventBatch<T>
     /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     public Task<bool> CommitAsync<TValue>(
-        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, TValue> transaction,
+        object? options = null,
+        CancellationToken cancellationToken = default)
         where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 }

@@ -20,7 +20,8 @@ public interface IConsumerGroups
     /// <param name="stream">The name of the stream, such as <c>events:order-placed</c>; see <see cref="EventOptions.Stream"/>.</param>
     /// <param name="group">The name of the group.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default);
+    Task<ConsumerGroupStatus?> DescribeAsync(
+        string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Creates a group before its first handler starts. From now on, the stream keeps all events for this group.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -28,7 +29,8 @@ public interface IConsumerGroups
     /// <param name="from">The position at which the group starts to read in each partition.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the group was created; false if it already exists.</returns>
-    Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+    Task<bool> CreateAsync(
+        string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
     /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Epoch"/>.</remarks>
@@ -64,7 +66,8 @@ public interface IConsumerGroups
     /// <exception cref="InvalidOperationException">
     /// The group does not exist. Or events were trimmed, and <paramref name="from"/> is not after the oldest one that remains.
     /// </exception>
-    Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+    Task<long> RestartAsync(
+        string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
 
     /// <summary>Returns the number of events that are scheduled for a stream, including overdue ones.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -76,7 +79,8 @@ public interface IConsumerGroups
     /// <param name="count">The maximum number of events, from 1 to 10,000.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
-    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(string stream, int count = 100, CancellationToken cancellationToken = default);
+    Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
+        string stream, int count = 100, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes the matching events that every group has handled, for example those with the data of a customer.</summary>
     /// <remarks>

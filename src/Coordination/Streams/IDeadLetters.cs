@@ -29,7 +29,10 @@ public interface IDeadLetters
     /// <summary>Counts the dead letters that match a filter.</summary>
     /// <inheritdoc cref="ListAsync"/>
     Task<DeadLetterBatch> CountAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default);
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Requeues the dead letters that match a filter.</summary>
     /// <remarks>If a requeued event fails again, this call does not requeue it again, nor do calls with the returned cursor.</remarks>

@@ -105,7 +105,9 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <exception cref="InvalidOperationException">The delivery has ended, or has already made its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> CommitAsync(
-        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -115,7 +117,9 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     [OverloadResolutionPriority(1)]
     public Task<bool> CommitAsync(
-        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Action<IRedisTransaction> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
@@ -125,6 +129,8 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     public Task<bool> CommitAsync<TValue>(
-        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, TValue> transaction,
+        object? options = null,
+        CancellationToken cancellationToken = default)
         where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 }

@@ -27,12 +27,14 @@ internal sealed class ReadSize
     /// <param name="waitingBytes">The size of its entries that are waiting for a handler.</param>
     /// <param name="count">The number of its unfinished entries.</param>
     /// <param name="maxCount">The value of <see cref="ConsumerGroupOptions.MaxPending"/>.</param>
-    public static bool HasRoom(long waitingBytes, int count, int maxCount) => waitingBytes < MaxBytes / 2 && count < maxCount;
+    public static bool HasRoom(long waitingBytes, int count, int maxCount)
+        => waitingBytes < MaxBytes / 2 && count < maxCount;
 
     /// <summary>Returns the number of entries to read, from 1 to <paramref name="max"/>.</summary>
     /// <param name="max">The maximum number of entries.</param>
     /// <param name="room">The total size that the entries should not exceed, in bytes.</param>
-    public int CountToRead(int max, long room = MaxBytes) => (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
+    public int CountToRead(int max, long room = MaxBytes)
+        => (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
 
     /// <summary>Updates the expected size with the entries of a read.</summary>
     public void Learn(long bytes, int entries)

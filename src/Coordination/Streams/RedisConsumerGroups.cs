@@ -28,7 +28,8 @@ internal sealed class RedisConsumerGroups(
 
         async Task<ConsumerGroupStatus?[]> DescribeGroupsAsync(string stream)
         {
-            var parts = await InEachPartAsync(stream, part => NamesAsync(deployment, part, cancellationToken), cancellationToken)
+            var parts = await InEachPartAsync(
+                stream, part => NamesAsync(deployment, part, cancellationToken), cancellationToken)
                 .ConfigureAwait(false);
             var groups = parts.SelectMany(ofPart => ofPart).Distinct().Order(StringComparer.Ordinal);
             return await Task.WhenAll(groups.Select(group => DescribeAsync(stream, group, cancellationToken)))
@@ -41,7 +42,9 @@ internal sealed class RedisConsumerGroups(
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var parts = await InEachPartAsync(
-            stream, part => DescribeAsync(deployment, part, group, cancellationToken), cancellationToken).ConfigureAwait(false);
+            stream,
+            part => DescribeAsync(deployment, part, group, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
         return Sum([.. parts.OfType<ConsumerGroupStatus>()]);
     }
 
@@ -50,7 +53,9 @@ internal sealed class RedisConsumerGroups(
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var created = await InEachPartAsync(
-            stream, part => CreateAsync(deployment, part, group, from, cancellationToken), cancellationToken).ConfigureAwait(false);
+            stream,
+            part => CreateAsync(deployment, part, group, from, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
         return created.Contains(true);
     }
 
@@ -58,11 +63,14 @@ internal sealed class RedisConsumerGroups(
     {
         var exists = await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false);
         var epochs = await InEachPartAsync(
-            stream, part => EpochAsync(deployment, part, group, cancellationToken), cancellationToken).ConfigureAwait(false);
+            stream,
+            part => EpochAsync(deployment, part, group, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
 
         // A later group with this name has a new epoch, so the marks of this one do not apply to it.
         var next = epochs.Max() + (exists ? 1 : 0);
-        await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken).ConfigureAwait(false);
+        await RunDurablyAsync(s_change.EvenIfFull, stream, group, ["delete", next], cancellationToken)
+            .ConfigureAwait(false);
         await AbandonAsync(stream, group, next - 1, cancellationToken).ConfigureAwait(false);
         return exists;
     }
@@ -145,7 +153,10 @@ internal sealed class RedisConsumerGroups(
         return results.Contains(1);
 
         Task<long> ChangeTimerInAsync(StreamPart part) => WriteAsync(
-            s_changeTimer, StreamKeys.ScheduleOf(part.Key), [timer, eventId, cancel, ChannelOf(part)], cancellationToken);
+            s_changeTimer,
+            StreamKeys.ScheduleOf(part.Key),
+            [timer, eventId, cancel, ChannelOf(part)],
+            cancellationToken);
     }
 
     public async Task<ErasedEvents> EraseAsync<TEvent>(
@@ -231,7 +242,11 @@ internal sealed class RedisConsumerGroups(
 
     /// <returns>true if the group was created; false if it already exists.</returns>
     public static async Task<bool> CreateAsync(
-        RedisDeployment deployment, StreamPart part, string group, StartPosition from, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken)
     {
         RedisValue[] arguments = [group, "create", from.AfterId];
         return (bool)await deployment.EvaluateAsync(s_change, KeysOf(part, group), arguments, cancellationToken)
@@ -297,7 +312,8 @@ internal sealed class RedisConsumerGroups(
         }
     }
 
-    private async Task<bool> ChangeAsync(string stream, string group, string operation, CancellationToken cancellationToken)
+    private async Task<bool> ChangeAsync(
+        string stream, string group, string operation, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var existed = await RunDurablyAsync(s_change.EvenIfFull, stream, group, [operation, ""], cancellationToken)
@@ -323,7 +339,8 @@ internal sealed class RedisConsumerGroups(
         RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken)
     {
         var durability = await defaults.ForAsync(keys[0]!, cancellationToken).ConfigureAwait(false);
-        return (long)await writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken).ConfigureAwait(false);
+        return (long)await writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     private Task<T[]> InEachScheduleAsync<T>(

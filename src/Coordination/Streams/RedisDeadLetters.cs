@@ -11,6 +11,9 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 {
     private const int MaxScanned = 100_000;
 
+    // The fields that dead-letter.lua adds. They come first, because the event's fields may have the same names.
+    private const int OwnFields = 7;
+
     private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");
 
     public async Task<Page<DeadLetter>> ListAsync(
@@ -19,16 +22,21 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
         List<DeadLetter> items = [];
-        var batch = await ScanAsync(stream, filter, cursor, count, letter =>
+        var batch = await ScanAsync(stream, filter, cursor, count, AddAsync, cancellationToken).ConfigureAwait(false);
+        return new(items, batch.Next);
+
+        Task<bool> AddAsync(DeadLetter letter)
         {
             items.Add(letter);
             return Task.FromResult(true);
-        }, cancellationToken).ConfigureAwait(false);
-        return new(items, batch.Next);
+        }
     }
 
     public Task<DeadLetterBatch> CountAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default)
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
         => ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
 
     public Task<DeadLetterBatch> RequeueAllAsync(
@@ -36,64 +44,99 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        return ScanAsync(stream, filter, cursor, count,
-            async letter => await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null, cancellationToken);
+        return ScanAsync(stream, filter, cursor, count, TryRequeueAsync, cancellationToken);
+
+        async Task<bool> TryRequeueAsync(DeadLetter letter)
+            => await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
     }
 
     public Task<DeadLetterBatch> DeleteAllAsync(
         string stream, DeadLetterFilter filter, string? cursor, int count, CancellationToken cancellationToken)
-        => ScanAsync(stream, filter, cursor, count, letter => DeleteAsync(stream, letter.Id, cancellationToken), cancellationToken);
+        => ScanAsync(
+            stream,
+            filter,
+            cursor,
+            count,
+            letter => DeleteAsync(stream, letter.Id, cancellationToken),
+            cancellationToken);
 
     public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
-            && await RangeAsync(part, entryId, entryId, cancellationToken).ConfigureAwait(false) is [var entry]
-            ? Read(part, entry) : null;
+    {
+        var found = await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false);
+        return found is null ? null : Read(found.Part, found.Entry);
+    }
 
     public async Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is var (part, entryId)
-            ? (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], [entryId], cancellationToken)
-                .ConfigureAwait(false)
-            : null;
+    {
+        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
+        {
+            return null;
+        }
+
+        return await RequeueAsync(location.Part, [location.EntryId], cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Requeues a dead letter with changed fields. A null value removes its field.</summary>
     /// <returns>The id of the new stream entry, or null if the dead letter does not exist.</returns>
     public async Task<string?> RequeueAsync(
         string stream, string id, IReadOnlyDictionary<string, string?> changes, CancellationToken cancellationToken)
     {
-        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not var (part, entryId)
-            || await RangeAsync(part, entryId, entryId, cancellationToken).ConfigureAwait(false) is not [var entry])
+        if (await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } found)
         {
             return null;
         }
-        var fields = StreamFields.UnpackAny([.. entry.Fields.Skip(7)]).Where(field => !changes.ContainsKey(field.Name!))
-            .Concat(changes.Where(change => change.Value is not null).Select(change => new NameValueEntry(change.Key, change.Value)));
-        return (string?)await deployment.EvaluateAsync(
-            s_requeue, [KeyOf(part), part.Key], [entryId, .. fields.SelectMany(field => new[] { field.Name, field.Value })],
-            cancellationToken).ConfigureAwait(false);
+
+        List<RedisValue> arguments = [found.Entry.Id];
+        var fields = StreamFields.UnpackAny([.. found.Entry.Fields.Skip(OwnFields)]);
+        foreach (var field in fields.Where(field => !changes.ContainsKey(field.Name!)))
+        {
+            arguments.AddRange(field.Name, field.Value);
+        }
+
+        foreach (var change in changes.Where(change => change.Value is not null))
+        {
+            arguments.AddRange(change.Key, change.Value);
+        }
+
+        return await RequeueAsync(found.Part, [.. arguments], cancellationToken).ConfigureAwait(false);
     }
 
     public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
     {
-        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not var (part, entryId))
+        if (await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } found)
         {
             return false;
         }
-        var letterMarks = await MarksOfAsync(stream, id, cancellationToken).ConfigureAwait(false);
+
+        var letterMarks = await MarksOfAsync(found, cancellationToken).ConfigureAwait(false);
+        var key = KeyOf(found.Part);
         var deleted = await deployment.RunAsync(
-            KeyOf(part), database => database.StreamDeleteAsync(KeyOf(part), [entryId]), repeatable: false, cancellationToken)
-            .ConfigureAwait(false);
+            key,
+            database => database.StreamDeleteAsync(key, [found.Entry.Id]),
+            repeatable: false,
+            cancellationToken).ConfigureAwait(false);
+
         // If another caller has requeued the letter in the meantime, its event still needs the marks.
         if (deleted == 1 && letterMarks is not null)
         {
             await letterMarks.ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
         }
+
         return deleted == 1;
     }
 
     /// <summary>Returns true if the handler may have made a named write for a dead letter's event.</summary>
     public async Task<bool> HasNamedWriteAsync(string stream, string id, CancellationToken cancellationToken)
-        => await MarksOfAsync(stream, id, cancellationToken).ConfigureAwait(false) is { } found
-            && (await found.PeekAsync(cancellationToken).ConfigureAwait(false)).Phase >= MarkPhase.HasNamedWrite;
+    {
+        var found = await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false);
+        if (found is null || await MarksOfAsync(found, cancellationToken).ConfigureAwait(false) is not { } letterMarks)
+        {
+            return false;
+        }
+
+        var state = await letterMarks.PeekAsync(cancellationToken).ConfigureAwait(false);
+        return state.Phase >= MarkPhase.HasNamedWrite;
+    }
 
     /// <summary>Returns the entry id of the newest dead letter in each partition, for <see cref="DeadLetterFilter.Until"/>.</summary>
     public async Task<string[]> NewestAsync(string stream, CancellationToken cancellationToken)
@@ -105,17 +148,37 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// <summary>Returns null for an entry that the library did not write.</summary>
     public static DeadLetter? Read(StreamPart part, StreamEntryReply entry)
     {
-        // The seven fields that dead-letter.lua adds come first; the original fields may have the same names.
-        var values = entry.Fields;
-        return values.Length < 7 || values[0].Name != "dead_group" || !values[3].Value.TryParse(out long deliveries)
-            || !values[4].Value.TryParse(out long at) || at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
-            ? null
-            : new DeadLetter(IdOf(part, entry.Id), part.Stream, values[0].Value!, values[1].Value!, values[2].Value!, deliveries,
-                DateTimeOffset.FromUnixTimeMilliseconds(at), StreamFields.ToText(values[7..]))
-            {
-                TraceId = values[5].Value.IsNullOrEmpty ? null : values[5].Value.ToString(),
-                StackTrace = values[6].Value.IsNullOrEmpty ? null : values[6].Value.ToString(),
-            };
+        var fields = entry.Fields;
+        if (fields.Length < OwnFields || fields[0].Name != "dead_group")
+        {
+            return null;
+        }
+
+        if (!fields[3].Value.TryParse(out long deliveries) || !fields[4].Value.TryParse(out long at))
+        {
+            return null;
+        }
+
+        if (at < 0 || at > DateTimeOffset.MaxValue.ToUnixTimeMilliseconds())
+        {
+            return null;
+        }
+
+        return new DeadLetter(
+            IdOf(part, entry.Id),
+            part.Stream,
+            Group: fields[0].Value!,
+            EntryId: fields[1].Value!,
+            Reason: fields[2].Value!,
+            deliveries,
+            DateTimeOffset.FromUnixTimeMilliseconds(at),
+            StreamFields.ToText(fields[OwnFields..]))
+        {
+            TraceId = NullIfEmpty(fields[5].Value),
+            StackTrace = NullIfEmpty(fields[6].Value),
+        };
+
+        static string? NullIfEmpty(RedisValue value) => value.IsNullOrEmpty ? null : value.ToString();
     }
 
     public static string IdOf(StreamPart part, string entryId)
@@ -123,26 +186,52 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
 
-    private async Task<Marks?> MarksOfAsync(string stream, string id, CancellationToken cancellationToken)
+    private async Task<string?> RequeueAsync(
+        StreamPart part, RedisValue[] arguments, CancellationToken cancellationToken)
+        => (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], arguments, cancellationToken)
+            .ConfigureAwait(false);
+
+    private async Task<StoredLetter?> LoadAsync(string stream, string id, CancellationToken cancellationToken)
     {
-        if (await FindAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } letter)
+        if (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } location)
         {
             return null;
         }
-        var (part, _) = (await LocateAsync(stream, id, cancellationToken).ConfigureAwait(false))!.Value;
-        var epoch = await RedisConsumerGroups.EpochAsync(deployment, part, letter.Group, cancellationToken).ConfigureAwait(false);
+
+        var entries = await RangeAsync(location.Part, location.EntryId, location.EntryId, cancellationToken)
+            .ConfigureAwait(false);
+        return entries is [var entry] ? new StoredLetter(location.Part, entry) : null;
+    }
+
+    private async Task<Marks?> MarksOfAsync(StoredLetter stored, CancellationToken cancellationToken)
+    {
+        var part = stored.Part;
+        if (Read(part, stored.Entry) is not { } letter)
+        {
+            return null;
+        }
+
+        var epoch = await RedisConsumerGroups.EpochAsync(deployment, part, letter.Group, cancellationToken)
+            .ConfigureAwait(false);
         var eventId = letter.Fields.GetValueOrDefault(StreamFields.EventId, $"{part.Key}:{letter.EntryId}");
         var eventName = letter.Fields.GetValueOrDefault(StreamFields.EventType);
-        return new Marks(marks, StreamKeys.MarksOf(stream, part.Key, letter.Group, epoch, eventName, eventId));
+        return new Marks(marks, StreamKeys.MarksOf(part.Stream, part.Key, letter.Group, epoch, eventName, eventId));
     }
 
     /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>
-    public async Task<(StreamPart Part, string EntryId)?> LocateAsync(string stream, string id, CancellationToken cancellationToken)
+    public async Task<(StreamPart Part, string EntryId)?> LocateAsync(
+        string stream, string id, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(id);
-        var (parts, entryId) = (await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false), id.Split('@')[0]);
-        return StreamEntryId.IsValid(entryId) && parts.FirstOrDefault(part => IdOf(part, entryId) == id) is { } found
-            ? (found, StreamEntryId.Normalise(entryId)) : null;
+        var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
+        var entryId = id.Split('@')[0];
+        var found = parts.FirstOrDefault(part => IdOf(part, entryId) == id);
+        if (found is null || !StreamEntryId.IsValid(entryId))
+        {
+            return null;
+        }
+
+        return (found, StreamEntryId.Normalise(entryId));
     }
 
     /// <summary>Calls a function for each matching dead letter, until it has returned true <paramref name="limit"/> times.</summary>
@@ -159,49 +248,79 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         {
             throw new ArgumentException("The 'until' must have an entry id for each partition.", nameof(filter));
         }
-        (StreamPart Part, string After, string Until)? resumed = cursor is null ? null
-            : cursor.Split('/') is [var last, var newest] && StreamEntryId.IsValid(newest)
-                && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is var (lastPart, lastId)
-            ? (lastPart, lastId, newest)
-            : throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
-        var (count, scanned) = (0, 0);
+
+        var resumed = cursor is null ? null : await ParseAsync(stream, cursor, cancellationToken).ConfigureAwait(false);
+        var count = 0;
+        var scanned = 0;
         foreach (var part in parts.Skip(resumed?.Part.Number ?? 0))
         {
-            var (after, until) = part == resumed?.Part ? (resumed.Value.After, resumed.Value.Until)
-                : await BoundsAsync(part, filter, cancellationToken).ConfigureAwait(false);
-            await foreach (var letter in ReadAsync(part, after, until, cancellationToken).ConfigureAwait(false))
+            var range = part == resumed?.Part
+                ? resumed
+                : await RangeOfAsync(part, filter, cancellationToken).ConfigureAwait(false);
+            await foreach (var letter in ReadAsync(part, range.After, range.Until, cancellationToken).ConfigureAwait(false))
             {
-                count += filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false) ? 1 : 0;
-                if (count == limit || ++scanned == MaxScanned)
+                if (filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false))
                 {
-                    return new DeadLetterBatch(count, $"{letter.Id}/{until}");
+                    count++;
+                }
+
+                scanned++;
+                if (count == limit || scanned == MaxScanned)
+                {
+                    return new DeadLetterBatch(count, $"{letter.Id}/{range.Until}");
                 }
             }
         }
+
         return new DeadLetterBatch(count, null);
     }
 
-    private async Task<(string After, string Until)> BoundsAsync(
+    private async Task<ScanRange> ParseAsync(string stream, string cursor, CancellationToken cancellationToken)
+    {
+        if (cursor.Split('/') is [var last, var newest]
+            && StreamEntryId.IsValid(newest)
+            && await LocateAsync(stream, last, cancellationToken).ConfigureAwait(false) is { } location)
+        {
+            return new ScanRange(location.Part, location.EntryId, newest);
+        }
+
+        throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+    }
+
+    private async Task<ScanRange> RangeOfAsync(
         StreamPart part, DeadLetterFilter filter, CancellationToken cancellationToken)
     {
-        var after = filter.YoungerThan is { } youngest
-            ? await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false) : "0-0";
+        var after = "0-0";
+        if (filter.YoungerThan is { } youngest)
+        {
+            after = await IdBeforeAsync(part, youngest, cancellationToken).ConfigureAwait(false);
+        }
+
+        var until = filter.Until?[part.Number ?? 0];
         if (filter.OlderThan is { } oldest)
         {
-            return (after, await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false));
+            until = await IdBeforeAsync(part, oldest, cancellationToken).ConfigureAwait(false);
         }
-        return (after, filter.Until?[part.Number ?? 0] ?? await NewestAsync(part, cancellationToken).ConfigureAwait(false));
+
+        until ??= await NewestAsync(part, cancellationToken).ConfigureAwait(false);
+        return new ScanRange(part, after, until);
     }
 
     private async Task<string> NewestAsync(StreamPart part, CancellationToken cancellationToken)
-        => await EventBrowser.RangeAsync(deployment, KeyOf(part), "+", "-", 1, isWhole: false, cancellationToken).ConfigureAwait(false)
-            is [var newest] ? newest.Id : "0-0";
+    {
+        var entries = await EventBrowser.RangeAsync(
+            deployment, KeyOf(part), "+", "-", 1, isWhole: false, cancellationToken).ConfigureAwait(false);
+        return entries is [var newest] ? newest.Id : "0-0";
+    }
 
     /// <summary>Returns the lowest id that an entry of this age can have. Redis generates the ids, so the server's clock applies.</summary>
     private async Task<string> IdBeforeAsync(StreamPart part, TimeSpan age, CancellationToken cancellationToken)
     {
         var time = (long[])(await deployment.RunAsync(
-            KeyOf(part), database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            KeyOf(part),
+            database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken)
             .ConfigureAwait(false))!;
         var now = (time[0] * 1000) + (time[1] / 1000);
         return string.Create(CultureInfo.InvariantCulture, $"{Math.Max(0, now - (long)age.TotalMilliseconds)}-0");
@@ -224,6 +343,12 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         }
     }
 
-    private Task<StreamEntryReply[]> RangeAsync(StreamPart part, string from, string to, CancellationToken cancellationToken)
-        => EventBrowser.RangeAsync(deployment, KeyOf(part), from, to, EventBrowser.MaxEntries, isWhole: true, cancellationToken);
+    private Task<StreamEntryReply[]> RangeAsync(
+        StreamPart part, string from, string to, CancellationToken cancellationToken)
+        => EventBrowser.RangeAsync(
+            deployment, KeyOf(part), from, to, EventBrowser.MaxEntries, isWhole: true, cancellationToken);
+
+    private sealed record StoredLetter(StreamPart Part, StreamEntryReply Entry);
+
+    private sealed record ScanRange(StreamPart Part, string After, string Until);
 }

@@ -36,11 +36,16 @@ internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictio
     public string? StackTrace { get; init; }
 
     /// <summary>Gets the trace of the last delivery or, if it is unknown, of the publisher.</summary>
-    public string? TraceId { get; init; } = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
+    public string? TraceId { get; init; }
+        = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
 
     public static StoredEvent Of(DeadLetter letter) => new(letter.Id, letter.At, letter.Fields)
     {
-        Group = letter.Group, EntryId = letter.EntryId, Deliveries = letter.Deliveries, Error = letter.Reason,
-        StackTrace = letter.StackTrace, TraceId = letter.TraceId,
+        Group = letter.Group,
+        EntryId = letter.EntryId,
+        Deliveries = letter.Deliveries,
+        Error = letter.Reason,
+        StackTrace = letter.StackTrace,
+        TraceId = letter.TraceId,
     };
 }

@@ -14,7 +14,8 @@ internal static class StreamEntryId
         ArgumentNullException.ThrowIfNull(entryId);
         return TryParse(entryId, out var ms, out var sequence)
             ? (ms, sequence)
-            : throw new ArgumentException($"'{entryId}' is not an entry id of the form MILLISECONDS-SEQUENCE.", nameof(entryId));
+            : throw new ArgumentException(
+                $"'{entryId}' is not an entry id of the form MILLISECONDS-SEQUENCE.", nameof(entryId));
     }
 
     /// <summary>Returns the id without leading zeros.</summary>

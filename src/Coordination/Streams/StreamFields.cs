@@ -57,7 +57,8 @@ internal static class StreamFields
     private static readonly RedisValue s_rawPacked = Raw(Packed);
     private static readonly RedisValue s_rawHeaders = Raw(Headers);
 
-    internal static void AddMetadata(List<RedisValue> fields, string eventId, string eventType, int schemaVersion, DateTimeOffset at)
+    internal static void AddMetadata(
+        List<RedisValue> fields, string eventId, string eventType, int schemaVersion, DateTimeOffset at)
         => fields.AddRange(
         [
             RawEventId, eventId,
@@ -77,10 +78,15 @@ internal static class StreamFields
     /// <exception cref="StreamDecodeException">The headers are not a JSON object of strings.</exception>
     internal static IReadOnlyDictionary<string, string> HeadersOf(NameValueEntry[] fields)
     {
+        var json = Find(fields, s_rawHeaders);
+        if (json.IsNull)
+        {
+            return NoHeaders;
+        }
+
         try
         {
-            return Find(fields, s_rawHeaders) is { IsNull: false } json
-                ? JsonSerializer.Deserialize((byte[])json!, HeadersJson.Default.Headers) ?? NoHeaders : NoHeaders;
+            return JsonSerializer.Deserialize((byte[])json!, HeadersJson.Default.Headers) ?? NoHeaders;
         }
         catch (JsonException e)
         {
@@ -102,6 +108,7 @@ internal static class StreamFields
                 return field.Value;
             }
         }
+
         return RedisValue.Null;
     }
 
@@ -116,9 +123,13 @@ internal static class StreamFields
     internal static NameValueEntry[] UnpackAny(NameValueEntry[] fields)
     {
         var at = Array.FindIndex(fields, f => f.Name == s_rawPacked);
-        return at >= 0 && TryReadNetstrings((byte[])fields[at].Value!, out var texts)
-            ? [.. fields[..at], .. texts.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1])), .. fields[(at + 1)..]]
-            : fields;
+        if (at < 0 || !TryReadNetstrings((byte[])fields[at].Value!, out var texts))
+        {
+            return fields;
+        }
+
+        var unpacked = texts.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]));
+        return [.. fields[..at], .. unpacked, .. fields[(at + 1)..]];
     }
 
     /// <summary>Returns all fields as text. If several fields have one name, the first one counts.</summary>
@@ -129,6 +140,7 @@ internal static class StreamFields
         {
             texts.TryAdd(field.Name!, field.Value!);
         }
+
         return texts;
     }
 
@@ -148,9 +160,11 @@ internal static class StreamFields
             {
                 return false;
             }
+
             texts.Add(rest.Slice(colon + 1, length).ToArray());
             rest = rest[(colon + length + 2)..];
         }
+
         return texts.Count % 2 == 0;
     }
 
@@ -158,14 +172,20 @@ internal static class StreamFields
     /// Returns the time when the event happened. If the entry does not contain it, returns the time when the entry was appended.
     /// </summary>
     internal static DateTimeOffset OccurredAtOf(string entryId, NameValueEntry[] fields)
-        => DateTimeOffset.TryParse((string?)Find(fields, RawOccurredAt), CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal,
-            out var at) ? at : AppendedAt(entryId);
+    {
+        string? text = Find(fields, RawOccurredAt);
+        var isKnown = DateTimeOffset.TryParse(
+            text, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var at);
+        return isKnown ? at : AppendedAt(entryId);
+    }
 
     /// <summary>Returns the time that an entry id contains, or 1970 if a client has chosen an id without a valid time.</summary>
     internal static DateTimeOffset AppendedAt(string entryId)
-        => StreamEntryId.TryParse(entryId, out var ms, out _) && ms <= (ulong)DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()
-            ? DateTimeOffset.FromUnixTimeMilliseconds((long)ms)
-            : DateTimeOffset.UnixEpoch;
+    {
+        var max = (ulong)DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+        var isValid = StreamEntryId.TryParse(entryId, out var ms, out _) && ms <= max;
+        return isValid ? DateTimeOffset.FromUnixTimeMilliseconds((long)ms) : DateTimeOffset.UnixEpoch;
+    }
 }
 
 [JsonSerializable(typeof(IReadOnlyDictionary<string, string>), TypeInfoPropertyName = "Headers")]

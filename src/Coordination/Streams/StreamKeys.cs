@@ -31,7 +31,8 @@ internal static partial class StreamKeys
     public static string LargestOf(string stream) => $"{stream}:largest";
 
     /// <summary>The key that exists while a running instance of the group has a handler for an event type.</summary>
-    public static string HandlerOf(string stream, string group, string eventName) => $"{stream}:handler:{Escape(group)}:{eventName}";
+    public static string HandlerOf(string stream, string group, string eventName)
+        => $"{stream}:handler:{Escape(group)}:{eventName}";
 
     /// <summary>The hash that records the epoch of a group, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
@@ -42,7 +43,8 @@ internal static partial class StreamKeys
     public static string AttemptsOf(string stream, string name) => $"{stream}:attempts:{Escape(name)}";
 
     /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
-    public static string FailureOf(string stream, string group, string entryId) => $"{stream}:failure:{Escape(group)}:{entryId}";
+    public static string FailureOf(string stream, string group, string entryId)
+        => $"{stream}:failure:{Escape(group)}:{entryId}";
 
     /// <summary>The keys that remember what a group has written for an event.</summary>
     /// <param name="name">The name of the stream.</param>
@@ -51,7 +53,8 @@ internal static partial class StreamKeys
     /// <param name="epoch">The epoch of the group.</param>
     /// <param name="eventName">The name of the event's type; null if the entry has none.</param>
     /// <param name="eventId">The id of the event.</param>
-    public static MarkKeys MarksOf(string name, string stream, string group, long epoch, string? eventName, string eventId)
+    public static MarkKeys MarksOf(
+        string name, string stream, string group, long epoch, string? eventName, string eventId)
         => new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{Escape(eventName ?? "")}:{eventId}")
         {
             Owner = "events",
@@ -71,7 +74,8 @@ internal static partial class StreamKeys
     /// The name of the lease that an instance needs to read a partition. The hash tag comes last, because lease names can have a hash tag
     /// only at the end.
     /// </summary>
-    public static string PartitionLockOf(string topic, string group, string tag) => $"partition_lock:{topic}:{Escape(group)}:{tag}";
+    public static string PartitionLockOf(string topic, string group, string tag)
+        => $"partition_lock:{topic}:{Escape(group)}:{tag}";
 
     /// <summary>The schedule of a stream: a sorted set of event ids with their due times, and a hash with the events.</summary>
     public static RedisKey[] ScheduleOf(string stream) => [$"{stream}:schedule", $"{stream}:scheduled"];

@@ -9,7 +9,11 @@ namespace AspireRedis.Coordination;
 /// its consumers have stopped.
 /// </summary>
 internal sealed class StreamMaintenance(
-    RedisDeployment deployment, EventTypes events, IMarkStore marks, TimeProvider clock, ILogger<StreamMaintenance> logger)
+    RedisDeployment deployment,
+    EventTypes events,
+    IMarkStore marks,
+    TimeProvider clock,
+    ILogger<StreamMaintenance> logger)
     : BackgroundService
 {
     private static readonly TimeSpan s_sampleInterval = TimeSpan.FromSeconds(5);
@@ -20,8 +24,10 @@ internal sealed class StreamMaintenance(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // The connection already logs that Redis is unavailable.
-        await Task.WhenAll(RepeatAsync(s_sampleInterval, SampleAsync, LogLevel.Debug, stoppingToken),
-            RepeatAsync(s_trimInterval, TrimAsync, LogLevel.Warning, stoppingToken)).ConfigureAwait(false);
+        var sampling = RepeatAsync(s_sampleInterval, SampleAsync, LogLevel.Debug, stoppingToken);
+        var trimming = RepeatAsync(s_trimInterval, TrimAsync, LogLevel.Warning, stoppingToken);
+        await Task.WhenAll(sampling, trimming).ConfigureAwait(false);
+
         foreach (var (part, groups) in _sampled)
         {
             Forget(part, groups);
@@ -37,27 +43,34 @@ internal sealed class StreamMaintenance(
     }
 
     private Task RepeatAsync(
-        TimeSpan interval, Func<EventStream, StreamPart, CancellationToken, Task> workAsync, LogLevel level, CancellationToken stopping)
+        TimeSpan interval,
+        Func<EventStream, StreamPart, CancellationToken, Task> workAsync,
+        LogLevel level,
+        CancellationToken stopping)
     {
         return Loop.EveryAsync(interval, clock, RunAsync, e => Log(e, "the streams"), stopping);
 
         async Task RunAsync()
         {
             await deployment.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-            foreach (var (stream, part) in events.Streams.Where(s => s.IsOwned).SelectMany(s => s.Parts, (s, part) => (s, part)))
+            foreach (var stream in events.Streams.Where(stream => stream.IsOwned))
             {
-                try
+                foreach (var part in stream.Parts)
                 {
-                    await workAsync(stream, part, stopping).ConfigureAwait(false);
-                }
-                catch (Exception e) when (!stopping.IsCancellationRequested)
-                {
-                    Log(e, part.Key);
+                    try
+                    {
+                        await workAsync(stream, part, stopping).ConfigureAwait(false);
+                    }
+                    catch (Exception e) when (!stopping.IsCancellationRequested)
+                    {
+                        Log(e, part.Key);
+                    }
                 }
             }
         }
 
-        void Log(Exception e, string stream) => logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
+        void Log(Exception e, string stream)
+            => logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
     }
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
@@ -73,23 +86,32 @@ internal sealed class StreamMaintenance(
 
     private async Task TrimAsync(EventStream stream, StreamPart part, CancellationToken stopping)
     {
-        if (await new StreamTrimmer(deployment).TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false)
-            is > 0 and var removed)
+        var trimmer = new StreamTrimmer(deployment);
+        var removed = await trimmer.TrimAsync(part.Key, stream.RetentionPeriod, stopping).ConfigureAwait(false);
+        if (removed > 0)
         {
-            logger.LogInformation("Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
+            logger.LogInformation(
+                "Removed {Removed} entries of {Stream} that were handled and older than {RetentionPeriod}.",
                 removed, part.Key, stream.RetentionPeriod);
         }
+
         if (stream.DeadLetterRetentionPeriod is not { } period || part != stream.Parts[0])
         {
             return;
         }
+
         // XTRIM would leave the marks of these events behind. This call covers all partitions.
-        var batch = await new RedisDeadLetters(deployment, events, marks)
-            .DeleteAllAsync(stream.Name, new() { OlderThan = period }, null, int.MaxValue, stopping).ConfigureAwait(false);
+        var letters = new RedisDeadLetters(deployment, events, marks);
+        var filter = new DeadLetterFilter { OlderThan = period };
+        var batch = await letters.DeleteAllAsync(stream.Name, filter, null, int.MaxValue, stopping)
+            .ConfigureAwait(false);
         if (batch.Count > 0)
         {
             logger.LogWarning(
-                "Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.", batch.Count, stream.Name, period);
+                "Deleted {Deleted} dead letters of {Stream} that were older than {RetentionPeriod}.",
+                batch.Count,
+                stream.Name,
+                period);
         }
     }
 }

@@ -20,7 +20,9 @@ internal static class StreamMetrics
         "redis.stream.retries", "{message}", "Failed entries that were delivered again after their backoff.");
 
     public static readonly Counter<long> Reclaimed = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.reclaimed", "{message}", "Pending entries claimed from another consumer, or from before a restart or reconnect.");
+        "redis.stream.reclaimed",
+        "{message}",
+        "Pending entries claimed from another consumer, or from before a restart or reconnect.");
 
     public static readonly Counter<long> Vanished = CoordinationDiagnostics.Meter.CreateCounter<long>(
         "redis.stream.vanished", "{message}", "Entries that were deleted from the stream while they were pending.");
@@ -30,13 +32,19 @@ internal static class StreamMetrics
         "Entries that were removed from the pending entries list from outside while they waited for their retry.");
 
     public static readonly Counter<long> LostInFailover = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.lost_in_failover", "{message}", "Handled entries that are missing from the stream on the new primary.");
+        "redis.stream.lost_in_failover",
+        "{message}",
+        "Handled entries that are missing from the stream on the new primary.");
 
     public static readonly Counter<long> SharedNames = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.shared_names", "{instance}", "Detections of another running instance with the same consumer name.");
+        "redis.stream.shared_names",
+        "{instance}",
+        "Detections of another running instance with the same consumer name.");
 
     public static readonly Counter<long> Failures = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.stream.failures", "{failure}", "Failed attempts of a consumer's own work, such as reading or acknowledging.");
+        "redis.stream.failures",
+        "{failure}",
+        "Failed attempts of a consumer's own work, such as reading or acknowledging.");
 
     public static readonly UpDownCounter<long> Partitions = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
         "redis.stream.partitions", "{partition}", "Partitions of the group's topic that this process reads.");
@@ -57,7 +65,8 @@ internal static class StreamMetrics
         CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.silence",
             () => Observe<double>(static s => s.SilentFor?.TotalSeconds), "s",
             "Time since a consumer of the group last requested new entries. Absent while all entries are delivered.");
-        CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.dead_letters", ObserveDeadLetters, "{message}",
+        CoordinationDiagnostics.Meter.CreateObservableGauge(
+            "redis.stream.dead_letters", ObserveDeadLetters, "{message}",
             "Dead letters of the stream, for all groups.");
     }
 
@@ -68,10 +77,12 @@ internal static class StreamMetrics
         {
             tags.Add("messaging.consumer.group.name", group);
         }
+
         if (part.Number is { } number)
         {
             tags.Add("messaging.destination.partition.id", number.ToString(CultureInfo.InvariantCulture));
         }
+
         return tags;
     }
 
@@ -82,11 +93,13 @@ internal static class StreamMetrics
         {
             return null;
         }
+
         var tags = Tags(part);
         tags.Add("messaging.operation.type", "send");
         tags.Add("messaging.operation.name", "XADD");
         tags.Add("messaging.message.id", eventId);
-        return CoordinationDiagnostics.StartDetached($"send {part.Stream}", ActivityKind.Producer, Activity.Current, tags);
+        return CoordinationDiagnostics.StartDetached(
+            $"send {part.Stream}", ActivityKind.Producer, Activity.Current, tags);
     }
 
     /// <summary>
@@ -94,16 +107,20 @@ internal static class StreamMetrics
     /// </summary>
     public static void Begin(TagList tags)
     {
-        foreach (var counter in (Counter<long>[])[DeadLettered, Retries, Reclaimed, Vanished, Dropped, LostInFailover, SharedNames])
+        Counter<long>[] rare = [DeadLettered, Retries, Reclaimed, Vanished, Dropped, LostInFailover, SharedNames];
+        foreach (var counter in rare)
         {
             counter.Add(0, tags);
         }
     }
 
     /// <summary>Samples the state of a group. The gauges report it until <see cref="Forget"/> is called.</summary>
-    public static async Task SampleAsync(RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+    public static async Task SampleAsync(
+        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
     {
-        if (await RedisConsumerGroups.DescribeAsync(deployment, part, group, cancellationToken).ConfigureAwait(false) is { } status)
+        var status = await RedisConsumerGroups.DescribeAsync(deployment, part, group, cancellationToken)
+            .ConfigureAwait(false);
+        if (status is not null)
         {
             s_groups[(part, group)] = status;
         }

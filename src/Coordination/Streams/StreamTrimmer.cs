@@ -34,15 +34,17 @@ public sealed class StreamTrimmer(RedisDeployment deployment)
         ArgumentException.ThrowIfNullOrWhiteSpace(stream);
         ArgumentOutOfRangeException.ThrowIfLessThan(keepFor, TimeSpan.Zero);
         // Each call removes a limited number of entries, so that it blocks the server only for a few milliseconds.
-        for (long removed = 0; ;)
+        var removed = 0L;
+        while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var step = (long)await _deployment.EvaluateAsync(s_trim, [stream], [(long)keepFor.TotalMilliseconds], cancellationToken)
-                .ConfigureAwait(false);
+            var step = (long)await _deployment.EvaluateAsync(
+                s_trim, [stream], [(long)keepFor.TotalMilliseconds], cancellationToken).ConfigureAwait(false);
             if (step == 0)
             {
                 return removed;
             }
+
             removed += step;
         }
     }

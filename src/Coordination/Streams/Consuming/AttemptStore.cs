@@ -71,5 +71,8 @@ internal sealed class AttemptStore(GroupContext group)
     /// <summary>Leaves entries to other instances, which claim them once they are idle. This delivery is not counted.</summary>
     public ValueTask<RedisResult> ReleaseAsync(RedisValue[] ids, TimeSpan idle, CancellationToken cancellationToken)
         => group.EvaluateAsync(
-            s_release, group.Keys, [group.Name, group.Consumer, (long)idle.TotalMilliseconds, .. ids], cancellationToken);
+            s_release,
+            group.Keys,
+            [group.Name, group.Consumer, (long)idle.TotalMilliseconds, .. ids],
+            cancellationToken);
 }

@@ -45,7 +45,8 @@ internal sealed record Attempts
     {
         try
         {
-            var stored = record.IsNull ? null : JsonSerializer.Deserialize((byte[])record!, AttemptsJson.Default.Attempts);
+            var stored = record.IsNull ? null : JsonSerializer.Deserialize(
+                (byte[])record!, AttemptsJson.Default.Attempts);
             return (stored ?? First) with { Deliveries = deliveries };
         }
         catch (JsonException)

@@ -24,32 +24,42 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         CancellationToken cancellationToken)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
-        var isHandled = await Task.WhenAll(distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken))).ConfigureAwait(false);
+        var resuming = distinct.Select(delivery => delivery.TryResumeAsync(cancellationToken));
+        var isHandled = await Task.WhenAll(resuming).ConfigureAwait(false);
         var unhandled = distinct.Where((_, i) => !isHandled[i]).ToList();
         if (unhandled.Count == 0)
         {
             return true;
         }
+
         if (unhandled.Exists(delivery => delivery.MayHaveMarks))
         {
             // Another copy of this event is unfinished, and may have chosen another partition for its final commit.
             return false;
         }
+
         var batch = new BatchDelivery(unhandled);
         try
         {
             await callAsync((_, token) => batch.CallHandlerAsync(route, token), batch.First).ConfigureAwait(false);
         }
-        catch (SpoiledBatchException)
+        catch (BatchConflictException)
         {
             return false;
         }
+
         return batch._isApplied || !batch._hasTriedToCommit;
     }
 
-    public static void LogFailure(ILogger logger, Exception failure, string group, string stream, int count) => logger.Log(
-        failure is OperationCanceledException || RedisFailure.IsOutage(failure) ? LogLevel.Debug : LogLevel.Warning, failure,
-        "Group {Group} failed to handle a batch of {Count} entries of {Stream}, and retries them one at a time.", group, count, stream);
+    public static void LogFailure(ILogger logger, Exception failure, string group, string stream, int count)
+    {
+        var isBlameless = failure is OperationCanceledException || RedisFailure.IsOutage(failure);
+        logger.Log(
+            isBlameless ? LogLevel.Debug : LogLevel.Warning,
+            failure,
+            "Group {Group} failed to handle a batch of {Count} entries of {Stream}, and retries them one at a time.",
+            group, count, stream);
+    }
 
     /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public async Task<bool> CommitAsync(
@@ -61,12 +71,12 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
             + "Partitions and partition key, or use an IEventHandler.";
         try
         {
-            var isApplied = await First.CommitAsync(tx => RunAsync((IRawTransaction)tx, function), options, cancellationToken)
-                .ConfigureAwait(false);
+            var isApplied = await First.CommitAsync(
+                tx => RunAsync((IRawTransaction)tx, function), options, cancellationToken).ConfigureAwait(false);
             _isApplied = isApplied;
             return isApplied;
         }
-        catch (SpoiledBatchException)
+        catch (BatchConflictException)
         {
             return false;
         }
@@ -78,7 +88,7 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
         if (_hasTriedToCommit && !First.HasCommitted)
         {
             // The handler has ignored the failure of its commit. One bad event must not make the group skip all the others.
-            throw new SpoiledBatchException();
+            throw new BatchConflictException();
         }
     }
 
@@ -91,19 +101,24 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
             other.MayHaveMarks = true;
             other.Marks.Prefetch(tx, home, Marks.FinalCommit);
         }
+
         await function(tx).ConfigureAwait(false);
-        var marks = await Task.WhenAll(others.Select(other => other.Marks.ReadAsync(tx, home, Marks.FinalCommit))).ConfigureAwait(false);
+
+        var reading = others.Select(other => other.Marks.ReadAsync(tx, home, Marks.FinalCommit));
+        var marks = await Task.WhenAll(reading).ConfigureAwait(false);
         foreach (var (other, mark) in others.Zip(marks))
         {
             if (mark.State.Phase != MarkPhase.None)
             {
-                throw new SpoiledBatchException();
+                throw new BatchConflictException();
             }
+
             other.Marks.Write(tx, home, Marks.FinalCommit, [], mark.State);
         }
+
         return [];
     }
 
     /// <summary>Ends a batch that cannot commit as a whole.</summary>
-    private sealed class SpoiledBatchException : Exception;
+    private sealed class BatchConflictException : Exception;
 }

@@ -7,7 +7,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 [SuppressMessage("Design", "CA1001", Justification = "A semaphore whose AvailableWaitHandle is never used has nothing to dispose.")]
 internal sealed class BatchQueue(int capacity)
 {
-    private readonly Channel<(InFlightEntry Entry, bool UsesRoom)> _entries = Channel.CreateUnbounded<(InFlightEntry, bool)>();
+    private readonly Channel<(InFlightEntry Entry, bool UsesRoom)> _entries
+        = Channel.CreateUnbounded<(InFlightEntry, bool)>();
     private readonly SemaphoreSlim _room = new(capacity);
 
     /// <summary>Adds an entry for the reader, which waits while it is a whole batch ahead.</summary>
@@ -32,6 +33,7 @@ internal sealed class BatchQueue(int capacity)
         {
             _room.Release();
         }
+
         return item.Entry;
     }
 }

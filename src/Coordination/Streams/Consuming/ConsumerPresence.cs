@@ -10,7 +10,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// </remarks>
 internal sealed class ConsumerPresence(GroupContext group)
 {
-    private static readonly RedisScript s_register = RedisScript.Load<ConsumerPresence>("register-consumer", repeatable: true);
+    private static readonly RedisScript s_register
+        = RedisScript.Load<ConsumerPresence>("register-consumer", repeatable: true);
 
     private readonly string _instance = Guid.NewGuid().ToString("N");
     private readonly string _key = StreamKeys.InstancesOf(group.Stream, group.Options.Group);
@@ -22,19 +23,25 @@ internal sealed class ConsumerPresence(GroupContext group)
     /// </summary>
     public async Task RegisterAsync(CancellationToken cancellationToken)
     {
-        var reply = (long[])(await group.Deployment.EvaluateAsync(
-            s_register, [_key], [_instance, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, _since], cancellationToken)
-                .ConfigureAwait(false))!;
-        _since = _since == 0 ? reply[0] : _since;
-        if (reply[1] > 0 && !_isShared)
+        RedisValue[] arguments = [_instance, group.Consumer, (long)group.Options.MinIdle.TotalMilliseconds, _since];
+        var reply = await group.Deployment.EvaluateAsync(s_register, [_key], arguments, cancellationToken)
+            .ConfigureAwait(false);
+        if (_since == 0)
+        {
+            _since = (long)reply[0];
+        }
+
+        var others = (long)reply[1];
+        if (others > 0 && !_isShared)
         {
             StreamMetrics.SharedNames.Add(1, group.Tags);
             group.Logger.LogError(
-                "{Count} other instances are running as consumer {Consumer} of group {Group} of {Stream}, so events are handled more than once. "
-                + "Give each instance a unique name.",
-                reply[1], group.Consumer, group.Options.Group, group.Stream);
+                "{Count} other instances are running as consumer {Consumer} of group {Group} of {Stream}, "
+                + "so events are handled more than once. Give each instance a unique name.",
+                others, group.Consumer, group.Options.Group, group.Stream);
         }
-        _isShared = reply[1] > 0;
+
+        _isShared = others > 0;
     }
 
     public Task RemoveAsync(CancellationToken cancellationToken)

@@ -123,6 +123,7 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         }
 
         var change = wanted is null ? "paused" : "restarted";
-        group.Logger.LogInformation("Group {Group} of {Stream} was {Change}.", group.Options.Group, group.Stream, change);
+        group.Logger.LogInformation(
+            "Group {Group} of {Stream} was {Change}.", group.Options.Group, group.Stream, change);
     }
 }

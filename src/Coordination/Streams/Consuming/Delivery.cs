@@ -82,12 +82,14 @@ internal sealed class Delivery : UnitOfWork
     }
 
     /// <summary>Calls the handler, unless an earlier delivery has finished the event.</summary>
-    private async Task RunAsync(Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+    private async Task RunAsync(
+        Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
     {
         if (IsRepeated && !IsGivingUp && await TryResumeAsync(cancellationToken).ConfigureAwait(false))
         {
             return;
         }
+
         try
         {
             await handlerAsync(this, cancellationToken).ConfigureAwait(false);
@@ -99,11 +101,13 @@ internal sealed class Delivery : UnitOfWork
                 "A handler of group {Group} failed after its final commit. Entry {EntryId} of {Stream} is not retried.",
                 Context.Group, Context.EntryId, Context.Stream);
         }
+
         if (!HasCommitted)
         {
             // A handler may return normally when it is cancelled, and leave its work unfinished.
             cancellationToken.ThrowIfCancellationRequested();
         }
+
         if (MayHaveMarks && !IsClosedAtHome && !IsGivingUp)
         {
             await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
@@ -118,6 +122,7 @@ internal sealed class Delivery : UnitOfWork
         {
             return false;
         }
+
         await Marks.CloseAsync(_options.DeduplicationPeriod, CancellationToken.None).ConfigureAwait(false);
         return true;
     }

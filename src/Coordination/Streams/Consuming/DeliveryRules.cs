@@ -13,7 +13,8 @@ internal static class DeliveryRules
     /// <param name="attempts">The attempts so far, including the current one.</param>
     /// <param name="failure">The exception.</param>
     /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
-    public static Decision Decide(this ConsumerGroupOptions options, Attempts attempts, Exception failure, bool isCancelled)
+    public static Decision Decide(
+        this ConsumerGroupOptions options, Attempts attempts, Exception failure, bool isCancelled)
     {
         if (isCancelled)
         {

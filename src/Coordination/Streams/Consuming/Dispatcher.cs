@@ -42,7 +42,8 @@ internal sealed class Dispatcher(
             return default;
         }
 
-        return BatchQueueOf(entry)?.AddAsync(entry, cancellationToken) ?? _ready.Writer.WriteAsync(entry, cancellationToken);
+        var batches = BatchQueueOf(entry);
+        return batches?.AddAsync(entry, cancellationToken) ?? _ready.Writer.WriteAsync(entry, cancellationToken);
     }
 
     /// <summary>Ends the turn of an entry that is no longer in flight, and queues the next entry with its key.</summary>
@@ -99,7 +100,8 @@ internal sealed class Dispatcher(
     private async Task WorkOnBatchesAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        while (await queue.WaitAsync().ConfigureAwait(false) && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+        while (await queue.WaitAsync().ConfigureAwait(false)
+            && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
         {
             List<InFlightEntry> successors;
             try
@@ -188,7 +190,10 @@ internal sealed class Dispatcher(
     }
 
     private BatchQueue? BatchQueueOf(InFlightEntry entry)
-        => _batchQueues.Count > 0 && processor.Routes.BatchRouteOf(entry) is { } route ? _batchQueues[route.EventName] : null;
+    {
+        var route = _batchQueues.Count > 0 ? processor.Routes.BatchRouteOf(entry) : null;
+        return route is null ? null : _batchQueues[route.EventName];
+    }
 
     private bool TryQueueForBatch(InFlightEntry entry)
     {
@@ -221,7 +226,8 @@ internal sealed class Dispatcher(
         catch (Exception e)
         {
             // The worker must continue with other entries. This delivery has no result, so it counts like a crash.
-            group.Logger.LogError(e, "Unexpected failure while handling entry {EntryId} of {Stream}.", entry.Id, group.Stream);
+            group.Logger.LogError(
+                e, "Unexpected failure while handling entry {EntryId} of {Stream}.", entry.Id, group.Stream);
             decision = new Decision(EntryOutcome.Failed, entry.Attempts, group.Options.RetryDelay);
         }
 

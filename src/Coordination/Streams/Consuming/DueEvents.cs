@@ -48,7 +48,8 @@ internal sealed class DueEvents(GroupContext group, WakeUps wakeUps)
     private async Task<TimeSpan> AppendAsync(CancellationToken stopping)
     {
         await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-        var untilNext = (long)await group.Deployment.EvaluateAsync(s_appendDue, _keys, [], stopping).ConfigureAwait(false);
+        var untilNext = (long)await group.Deployment.EvaluateAsync(s_appendDue, _keys, [], stopping)
+            .ConfigureAwait(false);
         var isSoon = untilNext >= 0 && untilNext <= s_maxSleep.TotalMilliseconds;
         return isSoon ? TimeSpan.FromMilliseconds(untilNext) : s_maxSleep;
     }

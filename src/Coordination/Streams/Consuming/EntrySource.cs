@@ -16,7 +16,8 @@ internal abstract class EntrySource(GroupContext group)
     protected GroupContext Group => group;
 
     /// <summary>Gets the longest wait for a wake-up message. The source cannot claim idle entries while it waits.</summary>
-    protected TimeSpan PollInterval { get; } = TimeSpan.FromSeconds(Math.Min(1, group.Options.MinIdle.TotalSeconds / 3));
+    protected TimeSpan PollInterval { get; }
+        = TimeSpan.FromSeconds(Math.Min(1, group.Options.MinIdle.TotalSeconds / 3));
 
     /// <summary>Reads until the token is cancelled or the partition is lost.</summary>
     public async Task RunAsync(CancellationToken stopping)
@@ -28,8 +29,8 @@ internal abstract class EntrySource(GroupContext group)
             {
                 // A standby region does not consume events.
                 await group.Primary.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                await RedisConsumerGroups.CreateAsync(group.Deployment, group.Part, group.Options.Group, startAt, stopping)
-                    .ConfigureAwait(false);
+                await RedisConsumerGroups.CreateAsync(
+                    group.Deployment, group.Part, group.Options.Group, startAt, stopping).ConfigureAwait(false);
 
                 // If the group is missing later, it was deleted, perhaps together with its stream. The new group then
                 // starts at the beginning, so that it does not miss any events.

@@ -47,7 +47,8 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, D
             if (read.Confirmation is not { IsFaulted: false } || (read.Confirmation.IsCompleted && isOld))
             {
                 read.ConfirmedAt = group.Clock.GetTimestamp();
-                read.Confirmation = Background.Start(() => CheckAsync(read.Last, durability, CancellationToken.None).Observed());
+                read.Confirmation = Background.Start(
+                    () => CheckAsync(read.Last, durability, CancellationToken.None).Observed());
             }
 
             return read.Confirmation;

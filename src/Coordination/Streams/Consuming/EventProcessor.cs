@@ -24,7 +24,8 @@ internal sealed class EventProcessor(
     /// <param name="entry">The entry.</param>
     /// <param name="stopping">A token that ends the wait before a handler.</param>
     /// <param name="drained">A token that cancels the handler.</param>
-    public async ValueTask<Decision> ProcessAsync(InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
+    public async ValueTask<Decision> ProcessAsync(
+        InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
     {
         var started = group.Clock.GetTimestamp();
         using var activity = _telemetry.Start(entry);
@@ -167,7 +168,8 @@ internal sealed class EventProcessor(
         var delivery = DeliveryOf(entry, route);
         if (entry.KeyFailure is { } failure)
         {
-            throw new InvalidOperationException($"The ordering key could not be determined: {failure.Message}", failure);
+            throw new InvalidOperationException(
+                $"The ordering key could not be determined: {failure.Message}", failure);
         }
 
         var hasStarted = false;
@@ -243,7 +245,8 @@ internal sealed class EventProcessor(
         }
 
         var startedAt = group.Clock.GetUtcNow();
-        var running = BatchDelivery.RunAsync(deliveries, route, (handler, first) => CallAsync(handler, first, drained), drained);
+        var running = BatchDelivery.RunAsync(
+            deliveries, route, (handler, first) => CallAsync(handler, first, drained), drained);
         if (!await running.ConfigureAwait(false))
         {
             return false;
@@ -292,12 +295,14 @@ internal sealed class EventProcessor(
         return await CallGiveUpHandlerAsync(entry, route, drained).ConfigureAwait(false);
     }
 
-    private async Task<Decision> CallGiveUpHandlerAsync(InFlightEntry entry, EventRoute route, CancellationToken drained)
+    private async Task<Decision> CallGiveUpHandlerAsync(
+        InFlightEntry entry, EventRoute route, CancellationToken drained)
     {
         var reason = entry.Attempts.GivenUp!.Text;
         try
         {
-            await CallAsync((delivery, token) => route.GiveUpAsync!(delivery, reason, token), DeliveryOf(entry, route), drained)
+            await CallAsync(
+                (delivery, token) => route.GiveUpAsync!(delivery, reason, token), DeliveryOf(entry, route), drained)
                 .ConfigureAwait(false);
         }
         catch (StreamDecodeException)
@@ -346,7 +351,8 @@ internal sealed class EventProcessor(
         }
     }
 
-    private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
+    private Task CallAsync(
+        Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
         => delivery.CallAsync(handlerAsync, group.Clock, _reportOverdue, drained);
 
     /// <summary>Applies the rules for retries to an exception, and reports an outage.</summary>

@@ -11,7 +11,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="GiveUpAsync">Calls the handler's <see cref="IGiveUpHandler{T}"/> with a reason; null if it has none.</param>
 internal sealed record EventRoute(
     string EventName, Func<NameValueEntry[], object> Decode, Func<object, string?>? OrderingKeyOf,
-    Func<Delivery, CancellationToken, Task> HandleAsync, Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
+    Func<Delivery, CancellationToken, Task> HandleAsync,
+    Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
 {
     /// <summary>Gets the function that calls an <see cref="IBatchHandler{T}"/>; null if the handler takes single events.</summary>
     public Func<BatchDelivery, CancellationToken, Task>? HandleBatchAsync { get; private init; }
@@ -26,7 +27,8 @@ internal sealed record EventRoute(
         return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes));
 
         Task HandleAsync(Delivery delivery, CancellationToken token)
-            => RunAsync<THandler>(scopes, delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token));
+            => RunAsync<THandler>(
+                scopes, delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token));
     }
 
     /// <summary>Creates a route to a batch handler, which gets a single delivery as a batch of one.</summary>
@@ -39,7 +41,8 @@ internal sealed record EventRoute(
             HandleBatchAsync = HandleAsync,
         };
 
-        Task HandleOneAsync(Delivery delivery, CancellationToken token) => HandleAsync(new BatchDelivery([delivery]), token);
+        Task HandleOneAsync(Delivery delivery, CancellationToken token)
+            => HandleAsync(new BatchDelivery([delivery]), token);
 
         Task HandleAsync(BatchDelivery batch, CancellationToken token)
             => RunAsync<THandler>(scopes, batch.First, handler => handler.HandleAsync(new EventBatch<T>(batch), token));
@@ -53,16 +56,20 @@ internal sealed record EventRoute(
         {
             return null;
         }
+
         return (delivery, reason, token) => RunAsync<THandler>(scopes, delivery,
-            handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync((T)delivery.Event!, delivery.Context, reason, token));
+            handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync(
+                (T)delivery.Event!, delivery.Context, reason, token));
     }
 
-    private static async Task RunAsync<THandler>(IServiceScopeFactory scopes, Delivery delivery, Func<THandler, Task> callAsync)
+    private static async Task RunAsync<THandler>(
+        IServiceScopeFactory scopes, Delivery delivery, Func<THandler, Task> callAsync)
         where THandler : notnull
     {
         using var work = delivery.Enter();
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-        await work.Writes.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>())).ConfigureAwait(false);
+        await work.Writes.RunAsync(() => callAsync(scope.ServiceProvider.GetRequiredService<THandler>()))
+            .ConfigureAwait(false);
     }
 }

@@ -21,29 +21,39 @@ internal sealed class GroupConnections(string name)
 
     /// <summary>Closes a connection after a failure, unless a new one would fail in the same way.</summary>
     public static ValueTask DiscardAsync(DedicatedConnection? connection, Exception failure)
-        => connection is null || GroupFailures.IsRefusal(failure) || RedisFailure.IsOnOtherNode(failure)
-            ? default : connection.DisposeAsync();
+    {
+        var isPointless = GroupFailures.IsRefusal(failure) || RedisFailure.IsOnOtherNode(failure);
+        return connection is null || isPointless ? default : connection.DisposeAsync();
+    }
 
     /// <summary>Returns the connection to a primary, and opens it if necessary.</summary>
     /// <param name="primary">The primary.</param>
     /// <param name="mustBeNew">true to replace the connection even if it works.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="StackExchange.Redis.RedisConnectionException">No primary is known, or it does not respond.</exception>
-    public async ValueTask<DedicatedConnection> GetAsync(RedisPrimary primary, bool mustBeNew, CancellationToken cancellationToken)
+    public async ValueTask<DedicatedConnection> GetAsync(
+        RedisPrimary primary, bool mustBeNew, CancellationToken cancellationToken)
     {
         await (primary.Route?.DedicatedGate ?? Task.CompletedTask).WaitAsync(cancellationToken).ConfigureAwait(false);
         var opening = _opening.GetOrAdd(primary, static _ => new(1));
         await opening.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {
-            if (_open.TryGetValue(primary, out var current) && !mustBeNew && current.IsConnected && current.Node.Equals(primary.EndPoint))
+            if (_open.TryGetValue(primary, out var current))
             {
-                return current;
+                if (!mustBeNew && current.IsConnected && current.Node.Equals(primary.EndPoint))
+                {
+                    return current;
+                }
+
+                // Close the old connection first, because the server may be at its limit of connections.
+                await current.DisposeAsync().ConfigureAwait(false);
             }
-            // Close the old connection first, because the server may be at its limit of connections.
-            await (current?.DisposeAsync().AsTask() ?? Task.CompletedTask).ConfigureAwait(false);
-            return _open[primary] = await primary.OpenDedicatedAsync(name, s_maxReplyTime, primary.RetryTimeout, cancellationToken)
+
+            var opened = await primary.OpenDedicatedAsync(name, s_maxReplyTime, primary.RetryTimeout, cancellationToken)
                 .ConfigureAwait(false);
+            _open[primary] = opened;
+            return opened;
         }
         finally
         {

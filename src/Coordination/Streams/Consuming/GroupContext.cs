@@ -104,7 +104,8 @@ internal sealed record GroupContext(
 
     /// <summary>Waits for a wake-up message, a timeout or a cancellation, and never throws.</summary>
     public async Task SleepAsync(Task wakeUp, TimeSpan timeout, CancellationToken cancellationToken)
-        => await wakeUp.WaitAsync(timeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        => await wakeUp.WaitAsync(
+            timeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Returns the connection for acknowledgements; see <see cref="GroupConnections"/>.</summary>
     public ValueTask<DedicatedConnection> CommandsAsync(CancellationToken cancellationToken)

@@ -11,11 +11,15 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
     // Work that is not repeated within this time has ended elsewhere, for example because another instance has taken over the entry.
     private static readonly TimeSpan s_maxAge = TimeSpan.FromMinutes(1);
 
-    private readonly ConcurrentDictionary<(StreamPart Part, string Work), (Exception Failure, long At)> _current = new();
+    private readonly ConcurrentDictionary<(StreamPart Part, string Work), (Exception Failure, long At)> _current
+        = new();
 
     /// <summary>Gets a sentence for each kind of work that is failing.</summary>
-    public IEnumerable<string> Descriptions => _current.Where(failure => IsRecent(failure.Value.At)).DistinctBy(failure => failure.Key.Work)
-        .Select(failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Failure.Message}");
+    public IEnumerable<string> Descriptions => _current
+        .Where(failure => IsRecent(failure.Value.At))
+        .DistinctBy(failure => failure.Key.Work)
+        .Select(
+            failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Failure.Message}");
 
     /// <summary>Returns true if Redis has rejected the command itself, so that a new connection would not help.</summary>
     public static bool IsRefusal(Exception exception)
@@ -33,14 +37,23 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
             // The region monitor reports this.
             return;
         }
-        var isRepeated = _current.TryGetValue((part, work), out var previous) && IsRecent(previous.At)
+
+        var isRepeated = _current.TryGetValue((part, work), out var previous)
+            && IsRecent(previous.At)
             && previous.Failure.GetType() == failure.GetType();
         _current[(part, work)] = (failure, clock.GetTimestamp());
         var tags = StreamMetrics.Tags(part, group);
         tags.Add("redis.stream.work", work);
         StreamMetrics.Failures.Add(1, tags);
-        logger.Log(isRepeated ? LogLevel.Debug : level ?? (IsRefusal(failure) ? LogLevel.Warning : LogLevel.Debug),
-            "Group {Group} of {Stream} cannot {Work} and keeps trying: {Reason}", group, part.Key, work, failure.Message);
+
+        level ??= IsRefusal(failure) ? LogLevel.Warning : LogLevel.Debug;
+        logger.Log(
+            isRepeated ? LogLevel.Debug : level.Value,
+            "Group {Group} of {Stream} cannot {Work} and keeps trying: {Reason}",
+            group,
+            part.Key,
+            work,
+            failure.Message);
     }
 
     /// <summary>Records that the work has succeeded.</summary>
@@ -54,7 +67,13 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
     }
 
     /// <summary>Forgets the failures of a partition that this instance no longer consumes.</summary>
-    public void Clear(StreamPart part) => _current.Keys.Where(key => key.Part == part).ToList().ForEach(key => Clear(part, key.Work));
+    public void Clear(StreamPart part)
+    {
+        foreach (var key in _current.Keys.Where(key => key.Part == part))
+        {
+            Clear(part, key.Work);
+        }
+    }
 
     private bool IsRecent(long timestamp) => clock.GetElapsedTime(timestamp) < s_maxAge;
 }

@@ -5,10 +5,8 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <summary>Enforces the limits that all instances and streams of a group share. Safe for concurrent use.</summary>
 internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions options) : IDisposable
 {
-    private readonly RateLimiter? _concurrency = options.MaxGroupConcurrency is not { } handlers ? null
-        : Create(limiters, options, new ConcurrencyLimit { Policy = "group-concurrency", PermitLimit = handlers, LeaseTtl = options.MinIdle });
-
-    private readonly RateLimiter? _rate = options.MaxGroupRate is not { } rate ? null : Create(limiters, options, BucketOf(rate));
+    private readonly RateLimiter? _concurrency = Create(limiters, options, ConcurrencyOf(options));
+    private readonly RateLimiter? _rate = Create(limiters, options, RateOf(options));
 
     /// <summary>Waits until a handler may start. The caller disposes the result when the handler has ended.</summary>
     /// <exception cref="InvalidOperationException">Redis is unavailable, or rejects the limiter's script.</exception>
@@ -34,22 +32,67 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
         _rate?.Dispose();
     }
 
-    /// <summary>Returns a bucket that holds the permits of a tenth of a second, and at least one.</summary>
-    private static TokenBucketLimit BucketOf(double rate)
+    private static ConcurrencyLimit? ConcurrencyOf(ConsumerGroupOptions options)
     {
-        var burst = Math.Max(1, (int)(rate / 10));
-        return new() { Policy = "group-rate", TokenLimit = burst, TokensPerPeriod = burst, ReplenishmentPeriod = TimeSpan.FromSeconds(burst / rate) };
+        if (options.MaxGroupConcurrency is not { } handlers)
+        {
+            return null;
+        }
+
+        return new() { Policy = "group-concurrency", PermitLimit = handlers, LeaseTtl = options.MinIdle };
     }
 
-    private static RateLimiter Create(IRateLimiters limiters, ConsumerGroupOptions options, RedisRateLimit limit) => limiters.Create(
-        limit with
+    /// <summary>Returns a bucket that holds the permits of a tenth of a second, and at least one.</summary>
+    private static TokenBucketLimit? RateOf(ConsumerGroupOptions options)
+    {
+        if (options.MaxGroupRate is not { } rate)
         {
-            QueueLimit = options.MaxConcurrency, QueueTimeout = TimeSpan.FromDays(1), DecisionTimeout = RedisPrimary.DefaultRetryTimeout,
-            WhenUnavailable = UnavailableBehavior.Refuse, EvenIfFull = true,
-        }, options.Group);
+            return null;
+        }
 
-    private static async ValueTask<RateLimitLease?> AcquireAsync(RateLimiter? limiter, CancellationToken cancellationToken)
-        => limiter is null ? null
-            : await limiter.AcquireAsync(1, cancellationToken).ConfigureAwait(false) is { IsAcquired: true } permit ? permit
-            : throw new InvalidOperationException("Redis has not granted a permit for the group's MaxGroupRate or MaxGroupConcurrency.");
+        var burst = Math.Max(1, (int)(rate / 10));
+        return new()
+        {
+            Policy = "group-rate",
+            TokenLimit = burst,
+            TokensPerPeriod = burst,
+            ReplenishmentPeriod = TimeSpan.FromSeconds(burst / rate),
+        };
+    }
+
+    private static RateLimiter? Create(IRateLimiters limiters, ConsumerGroupOptions options, RedisRateLimit? limit)
+    {
+        if (limit is null)
+        {
+            return null;
+        }
+
+        var waiting = limit with
+        {
+            QueueLimit = options.MaxConcurrency,
+            QueueTimeout = TimeSpan.FromDays(1),
+            DecisionTimeout = RedisPrimary.DefaultRetryTimeout,
+            WhenUnavailable = UnavailableBehavior.Refuse,
+            EvenIfFull = true,
+        };
+        return limiters.Create(waiting, options.Group);
+    }
+
+    private static async ValueTask<RateLimitLease?> AcquireAsync(
+        RateLimiter? limiter, CancellationToken cancellationToken)
+    {
+        if (limiter is null)
+        {
+            return null;
+        }
+
+        var permit = await limiter.AcquireAsync(1, cancellationToken).ConfigureAwait(false);
+        if (!permit.IsAcquired)
+        {
+            throw new InvalidOperationException(
+                "Redis has not granted a permit for the group's MaxGroupRate or MaxGroupConcurrency.");
+        }
+
+        return permit;
+    }
 }

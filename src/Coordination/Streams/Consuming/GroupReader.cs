@@ -45,8 +45,8 @@ internal sealed class GroupReader(
     {
         var primary = Group.Primary;
         var name = $"{Group.Stream}-{Group.Options.Group}";
-        var connection = await primary.OpenDedicatedAsync(name, Group.Options.BlockTimeout, primary.RetryTimeout, stopping)
-            .ConfigureAwait(false);
+        var connection = await primary.OpenDedicatedAsync(
+            name, Group.Options.BlockTimeout, primary.RetryTimeout, stopping).ConfigureAwait(false);
 
         // Closing the connection also ends a blocked read. Many services do not allow CLIENT UNBLOCK.
         await using var connectionScope = connection.ConfigureAwait(false);
@@ -122,7 +122,8 @@ internal sealed class GroupReader(
 
             var count = inFlight.CountToRead(Group.Options.BatchSize);
             var appended = wakeUps.Next(WakeUps.Entries);
-            var reply = await AssignAsync(commands, s_readPartition, [Group.Stream], [Group.Name, Group.Consumer, count, _lastId])
+            var reply = await AssignAsync(
+                commands, s_readPartition, [Group.Stream], [Group.Name, Group.Consumer, count, _lastId])
                 .ConfigureAwait(false);
             if (reply.IsNull)
             {

@@ -40,7 +40,8 @@ internal sealed class PartitionAssignment(
 
     private static readonly TimeSpan s_leaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly RedisScript s_divide = RedisScript.Load<PartitionAssignment>("divide-partitions", repeatable: true);
+    private static readonly RedisScript s_divide
+        = RedisScript.Load<PartitionAssignment>("divide-partitions", repeatable: true);
 
     // The interval is a third of MinIdle, so that two renewals can fail. It is at most 5 s, because a new instance receives partitions only
     // after the others have renewed their membership.
@@ -77,6 +78,7 @@ internal sealed class PartitionAssignment(
                     // The instance keeps its partitions as long as it can renew their leases.
                     failures.Report(_whole, Dividing, e);
                 }
+
                 await WaitAsync(stopping).ConfigureAwait(false);
             }
         }
@@ -92,6 +94,7 @@ internal sealed class PartitionAssignment(
             {
                 await share.End.CancelAsync().ConfigureAwait(false);
             }
+
             await Task.WhenAll(_shares.Values.Select(s => s.Consuming)).ConfigureAwait(false);
         }
     }
@@ -119,6 +122,7 @@ internal sealed class PartitionAssignment(
                 _ = owned.End.CancelAsync();
             }
         }
+
         // If a partition is still stopping but belongs to the share again, the next renewal starts it.
         foreach (var number in share.Where(n => !_shares.ContainsKey(n)))
         {

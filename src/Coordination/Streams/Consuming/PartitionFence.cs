@@ -43,9 +43,11 @@ internal sealed class PartitionFence(string key, ILease lease)
         {
             return await evaluateAsync(script, keys, arguments).ConfigureAwait(false);
         }
+
         try
         {
-            return await evaluateAsync(script.Fenced, [.. keys, fence.Key], [.. arguments, fence.Token]).ConfigureAwait(false);
+            return await evaluateAsync(script.Fenced, [.. keys, fence.Key], [.. arguments, fence.Token])
+                .ConfigureAwait(false);
         }
         catch (RedisServerException e) when (e.HasCode("ASPIREREDIS_FENCED"))
         {

@@ -17,7 +17,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     private static readonly RedisScript s_reclaim = RedisScript.Load<PendingEntries>("reclaim");
     private static readonly RedisScript s_claim = RedisScript.Load<PendingEntries>("claim");
     private static readonly RedisScript s_list = RedisScript.Load<PendingEntries>("list-pending", repeatable: true);
-    private static readonly RedisScript s_forget = RedisScript.Load<PendingEntries>("forget-consumers", repeatable: true);
+    private static readonly RedisScript s_forget
+        = RedisScript.Load<PendingEntries>("forget-consumers", repeatable: true);
     private static readonly RedisScript s_refresh = RedisScript.Load<PendingEntries>("refresh", repeatable: true);
 
     private readonly SemaphoreSlim _claiming = new(1);
@@ -41,7 +42,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
             }
 
             // Claiming an entry that is in flight would count as another delivery.
-            await ClaimAsync(s_claim, () => [group.Fence is not null, .. inFlight.Except(ids)], stopping).ConfigureAwait(false);
+            await ClaimAsync(s_claim, () => [group.Fence is not null, .. inFlight.Except(ids)], stopping)
+                .ConfigureAwait(false);
             last = ids[^1];
         }
     }
@@ -57,8 +59,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         var minIdle = (long)group.Options.MinIdle.TotalMilliseconds;
         do
         {
-            var reply = await ClaimAsync(s_reclaim, () => [minIdle, _cursor, inFlight.CountToRead(ClaimBatch)], stopping)
-                .ConfigureAwait(false);
+            var reply = await ClaimAsync(
+                s_reclaim, () => [minIdle, _cursor, inFlight.CountToRead(ClaimBatch)], stopping).ConfigureAwait(false);
             _cursor = (string)reply[0]!;
         }
         while (_cursor != "0-0" && !stopping.IsCancellationRequested);
@@ -70,7 +72,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     public async Task ForgetConsumersAsync(CancellationToken stopping)
     {
         var idle = (long)group.Options.ForgetConsumersAfter.TotalMilliseconds;
-        await group.EvaluateAsync(s_forget, [group.Stream], [group.Name, group.Consumer, idle], stopping).ConfigureAwait(false);
+        await group.EvaluateAsync(s_forget, [group.Stream], [group.Name, group.Consumer, idle], stopping)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Resets the idle time in Redis for all entries in flight, except those refreshed recently.</summary>
@@ -87,7 +90,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
                 arguments.Add((long)idle.TotalMilliseconds);
             }
 
-            await group.EvaluateAsync(s_refresh, [group.Stream], [.. arguments], cancellationToken).ConfigureAwait(false);
+            await group.EvaluateAsync(s_refresh, [group.Stream], [.. arguments], cancellationToken)
+                .ConfigureAwait(false);
 
             foreach (var (entry, idle) in batch.Zip(idleTimes))
             {
@@ -132,13 +136,14 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     private async Task<string[]> ListAsync(string after, int count, CancellationToken cancellationToken)
     {
         RedisValue[] owner = group.Fence is null ? [group.Consumer] : [];
-        var ids = await group.EvaluateAsync(s_list, [group.Stream], [group.Name, after, count, .. owner], cancellationToken)
-            .ConfigureAwait(false);
+        var ids = await group.EvaluateAsync(
+            s_list, [group.Stream], [group.Name, after, count, .. owner], cancellationToken).ConfigureAwait(false);
         return (string[])ids!;
     }
 
     /// <summary>Runs <c>claim.lua</c> or <c>reclaim.lua</c>, dispatches the claimed entries, and returns the reply.</summary>
-    private async Task<RedisResult> ClaimAsync(RedisScript script, Func<RedisValue[]> arguments, CancellationToken stopping)
+    private async Task<RedisResult> ClaimAsync(
+        RedisScript script, Func<RedisValue[]> arguments, CancellationToken stopping)
     {
         RedisResult reply;
         List<InFlightEntry> claimed;
@@ -149,7 +154,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         try
         {
             // A shutdown does not cancel this call. Redis could still assign entries, which nobody would release.
-            reply = await group.EvaluateAsync(script, group.Keys, [group.Name, group.Consumer, .. arguments()], CancellationToken.None)
+            reply = await group.EvaluateAsync(
+                script, group.Keys, [group.Name, group.Consumer, .. arguments()], CancellationToken.None)
                 .ConfigureAwait(false);
             group.ReportDeleted((string[])reply[2]!);
             claimed = inFlight.Add(StreamEntryReply.ParseAll(reply[1]));
@@ -165,7 +171,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     }
 
     /// <summary>Returns whether another instance may retry an entry, shortly after its retry is due.</summary>
-    private bool MayRetryElsewhere(InFlightEntry entry) => !group.IsOrdered && entry.State == EntryState.WaitingForRetry;
+    private bool MayRetryElsewhere(InFlightEntry entry)
+        => !group.IsOrdered && entry.State == EntryState.WaitingForRetry;
 
     /// <summary>Returns whether the idle time of an entry must be reset.</summary>
     private bool IsStale(InFlightEntry entry)

@@ -29,7 +29,8 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
     /// <inheritdoc cref="EntrySource.RetryNow"/>
     public void RetryNow(string entryId)
     {
-        if (Array.Find(inFlight.Snapshot(), entry => entry.Id == entryId) is { State: EntryState.WaitingForRetry } waiting)
+        var waiting = Array.Find(inFlight.Snapshot(), entry => entry.Id == entryId);
+        if (waiting?.State == EntryState.WaitingForRetry)
         {
             _due.Writer.TryWrite(new DueRetry(waiting, waiting.RetryAt));
         }
@@ -54,7 +55,8 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
         }
         catch (Exception e) when (stopping.IsCancellationRequested)
         {
-            group.Logger.LogDebug(e, "Retries of group {Group} of {Stream} have stopped.", group.Options.Group, group.Stream);
+            group.Logger.LogDebug(
+                e, "Retries of group {Group} of {Stream} have stopped.", group.Options.Group, group.Stream);
         }
     }
 

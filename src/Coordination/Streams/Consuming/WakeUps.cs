@@ -31,12 +31,18 @@ internal sealed class WakeUps(GroupContext group)
     public static string RetryOf(string groupName) => $"retry {groupName} ";
 
     /// <summary>Returns a task that the next such message completes. Call this before you ask Redis, so that you miss no message.</summary>
-    public Task Next(string message) => (_waiting[message] = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+    public Task Next(string message)
+    {
+        var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        _waiting[message] = next;
+        return next.Task;
+    }
 
     public void Wake(string message) => _waiting.GetValueOrDefault(message)?.TrySetResult();
 
     public Task RunAsync(CancellationToken stopping)
-        => Loop.KeepRunningAsync(s_retryPause, group.Clock, () => ListenAsync(stopping), e => group.Report(Work, e), stopping);
+        => Loop.KeepRunningAsync(
+            s_retryPause, group.Clock, () => ListenAsync(stopping), e => group.Report(Work, e), stopping);
 
     private async Task ListenAsync(CancellationToken stopping)
     {
@@ -45,7 +51,8 @@ internal sealed class WakeUps(GroupContext group)
         using var watch = new SubscriptionWatch(connection, WakeAll, group.Logger);
         try
         {
-            await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage).WaitAsync(stopping).ConfigureAwait(false);
+            await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage).WaitAsync(stopping)
+                .ConfigureAwait(false);
             group.Clear(Work);
             WakeAll();
             await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
@@ -53,7 +60,8 @@ internal sealed class WakeUps(GroupContext group)
         finally
         {
             // Do not wait for the reply, because Redis may be unavailable.
-            await connection.GetSubscriber().UnsubscribeAsync(_channel, OnMessage, CommandFlags.FireAndForget).ConfigureAwait(false);
+            await connection.GetSubscriber().UnsubscribeAsync(_channel, OnMessage, CommandFlags.FireAndForget)
+                .ConfigureAwait(false);
         }
     }
 
@@ -67,5 +75,11 @@ internal sealed class WakeUps(GroupContext group)
         }
     }
 
-    private void WakeAll() => _waiting.Keys.ToList().ForEach(Wake);
+    private void WakeAll()
+    {
+        foreach (var message in _waiting.Keys)
+        {
+            Wake(message);
+        }
+    }
 }
