@@ -6,7 +6,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Coordination;
 
 /// <summary>A handler that the application has added.</summary>
-internal sealed record HandlerRegistration(Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute);
+internal sealed record HandlerRegistration(
+    Type Event, string Group, Func<EventType, IServiceScopeFactory, EventRoute> CreateRoute);
 
 /// <summary>Runs the consumer groups of one deployment for the lifetime of the host.</summary>
 internal sealed class ConsumerGroupService : BackgroundService
@@ -88,7 +89,8 @@ internal sealed class ConsumerGroupService : BackgroundService
         {
             if (events.Of(type).Type != type)
             {
-                throw new InvalidOperationException($"{type} is published as its base class. Add a handler for that class.");
+                throw new InvalidOperationException(
+                    $"{type} is published as its base class. Add a handler for that class.");
             }
 
             if (!seen.Add(type))

@@ -25,15 +25,19 @@ internal sealed partial class RedisConsumerGroups
         {
             var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
             var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
-            var rows = await deployment.EvaluateAsync(s_listKeys, keys, [group, count], cancellationToken).ConfigureAwait(false);
-            return ((RedisResult[])rows!).Select(row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
+            var rows = await deployment.EvaluateAsync(s_listKeys, keys, [group, count], cancellationToken)
+                .ConfigureAwait(false);
+            return ((RedisResult[])rows!).Select(
+                row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
         }
     }
 
-    public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    public Task<bool> PauseKeyAsync(
+        string stream, string group, string key, CancellationToken cancellationToken = default)
         => ChangeKeyAsync(stream, group, key, pause: true, cancellationToken);
 
-    public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    public Task<bool> ResumeKeyAsync(
+        string stream, string group, string key, CancellationToken cancellationToken = default)
         => ChangeKeyAsync(stream, group, key, pause: false, cancellationToken);
 
     public async Task<long> DeleteBacklogAsync(
@@ -42,11 +46,14 @@ internal sealed partial class RedisConsumerGroups
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         KeyBacklog.Validate(key);
         var counts = await InEachPartAsync(
-            stream, part => DeleteBacklogAsync(part, group, key, cancellationToken), cancellationToken).ConfigureAwait(false);
+            stream,
+            part => DeleteBacklogAsync(part, group, key, cancellationToken),
+            cancellationToken).ConfigureAwait(false);
         return counts.Sum();
     }
 
-    private async Task<long> DeleteBacklogAsync(StreamPart part, string group, string key, CancellationToken cancellationToken)
+    private async Task<long> DeleteBacklogAsync(
+        StreamPart part, string group, string key, CancellationToken cancellationToken)
     {
         var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
         var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
@@ -69,7 +76,8 @@ internal sealed partial class RedisConsumerGroups
         // Otherwise, the marks of an event's named writes would stay for ever.
         Task ReleaseMarksAsync(RedisResult delivered)
         {
-            var markKeys = StreamKeys.MarksOf(part.Stream, part.Key, group, epoch, (string?)delivered[0], (string)delivered[1]!);
+            var markKeys = StreamKeys.MarksOf(
+                part.Stream, part.Key, group, epoch, (string?)delivered[0], (string)delivered[1]!);
             return new Marks(marks, markKeys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None);
         }
     }

@@ -103,7 +103,8 @@ internal sealed class FairReader : EntrySource
 
             var wakeUp = _wakeUps.Next(WakeUps.Entries);
             CollectResults();
-            var free = Group.Options.MaxConcurrency - _tickets.Count + _sending.Count(result => result.Entry is not null);
+            var free = Group.Options.MaxConcurrency - _tickets.Count + _sending.Count(
+                result => result.Entry is not null);
             var count = free > 0 ? _inFlight.CountToRead(free) : 0;
             var arguments = ArgumentsOf(count, mustRecover ? _tickets.Keys : null);
 

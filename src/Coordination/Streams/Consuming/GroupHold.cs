@@ -33,7 +33,8 @@ internal sealed class GroupHold(TimeProvider clock)
         {
             var channel = group.Deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
             RedisValue[] arguments = [(long)duration.TotalMilliseconds, channel];
-            return group.Deployment.EvaluateAsync(s_hold, [StreamKeys.HoldOf(part.Key, group.Options.Group)], arguments);
+            return group.Deployment.EvaluateAsync(
+                s_hold, [StreamKeys.HoldOf(part.Key, group.Options.Group)], arguments);
         }
     }
 

@@ -86,7 +86,8 @@ internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFligh
         List<InFlightEntry> entries = [entry, .. following.Where(parked => !parked.IsLoaded)];
         try
         {
-            var found = await group.Deployment.RunAsync(group.Stream, ReadAsync, repeatable: true, stopping).ConfigureAwait(false);
+            var found = await group.Deployment.RunAsync(group.Stream, ReadAsync, repeatable: true, stopping)
+                .ConfigureAwait(false);
             foreach (var (unloaded, range) in entries.Zip(found))
             {
                 if (StreamEntryReply.From(range) is [var reply] && unloaded.Is(reply))
