@@ -35,6 +35,34 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
+    public async Task Page_lists_pauses_and_deletes_the_backlog_of_a_key()
+    {
+        await using var host = await StartAsync();
+        using var worker = await StartWorkerAsync(host, isFair: true);
+        var groups = worker.Services.GetRequiredService<IConsumerGroups>();
+        await groups.CreateAsync(Exports, "exporters", StartPosition.Beginning);
+        var key = new { stream = Exports, group = "exporters", key = "a" };
+
+        await host.ActAsync("keys/pause", key);
+        await worker.Services.GetRequiredService<IEventPublisher>().PublishAsync(new Export("a"));
+
+        await Eventually.TrueAsync(
+            async () => await BacklogsAsync() == """[{"group":"exporters","key":"a","count":1,"isPaused":true}]""", "the page lists the key");
+        Assert.Equal(1, (await host.ActAsync("keys/delete", key)).GetProperty("count").GetInt32());
+        await host.ActAsync("keys/resume", key);
+        Assert.Equal("[]", await BacklogsAsync());
+        await host.ActAsync("keys/pause", key with { group = "other" }, HttpStatusCode.NotFound);
+        await host.ActAsync("keys/pause", key with { key = "\n" }, HttpStatusCode.BadRequest);
+        await worker.StopAsync();
+
+        async Task<string> BacklogsAsync()
+        {
+            var streams = (await host.QueryAsync("overview")).GetProperty("streams").EnumerateArray();
+            return streams.Single(stream => stream.Text("name") == Exports).GetProperty("backlogs").GetRawText();
+        }
+    }
+
+    [Fact]
     public async Task Stopped_service_is_listed_until_an_operator_forgets_it()
     {
         await using var host = await StartAsync();
@@ -260,7 +288,7 @@ public sealed class OperatorPageTests
     private static async Task<List<JsonElement>> InstancesAsync(PageHost host, string service)
         => [.. (await host.QueryAsync("overview")).GetProperty("instances").EnumerateArray().Where(one => one.Text("service") == service)];
 
-    private static async Task<IHost> StartWorkerAsync(PageHost page)
+    private static async Task<IHost> StartWorkerAsync(PageHost page, bool isFair = false)
     {
         var builder = Host.CreateEmptyApplicationBuilder(new() { ApplicationName = "Worker" });
         builder.Configuration["ConnectionStrings:redis"] = page.ConnectionString;
@@ -270,6 +298,7 @@ public sealed class OperatorPageTests
                 export.Stream = Exports;
                 export.Partitions = new("files", 2);
                 export.PartitionKey = message => message.File;
+                export.FairnessKey = isFair ? message => message.File : null;
             })
             .AddHandler<Export, Worker>("exporters")
             .AddRecurringJob<Worker>("cleanup", "0 0 29 2 *");

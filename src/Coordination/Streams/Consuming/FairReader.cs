@@ -202,7 +202,7 @@ internal sealed class FairReader : EntrySource
         StreamMetrics.Reclaimed.Add((long)reply[4], Group.Tags);
         StreamMetrics.Retries.Add((long)reply[5], Group.Tags);
 
-        var added = _inFlight.Add(entries, commands, retriesWaiting: false);
+        var added = _inFlight.Add(entries, commands, isFair: true);
         foreach (var entry in added)
         {
             _tickets.Add(entry, tickets[entry.Id]);

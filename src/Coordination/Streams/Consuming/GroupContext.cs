@@ -107,10 +107,15 @@ internal sealed record GroupContext(
     }
 
     /// <inheritdoc cref="GroupLimits.AcquireAsync(CancellationToken)"/>
-    public async ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
+    public ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
     {
-        await Hold.WaitAsync(cancellationToken).ConfigureAwait(false);
-        return Limits is null ? null : await Limits.AcquireAsync(cancellationToken).ConfigureAwait(false);
+        return Limits is null && !Hold.IsActive ? default : WaitAsync();
+
+        async ValueTask<IDisposable?> WaitAsync()
+        {
+            await Hold.WaitAsync(cancellationToken).ConfigureAwait(false);
+            return Limits is null ? null : await Limits.AcquireAsync(cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Waits for a wake-up message, a timeout or a cancellation, and never throws.</summary>

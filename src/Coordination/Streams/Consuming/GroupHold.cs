@@ -11,6 +11,8 @@ internal sealed class GroupHold(TimeProvider clock)
 
     private volatile Hold? _current;
 
+    public bool IsActive => RemainingOf(_current) > TimeSpan.Zero;
+
     /// <summary>Holds back this partition at once, and then all partitions in all instances.</summary>
     public async Task BeginAsync(GroupContext group, TimeSpan duration)
     {

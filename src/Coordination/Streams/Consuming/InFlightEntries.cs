@@ -66,9 +66,9 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     /// </remarks>
     /// <param name="replies">The delivered entries.</param>
     /// <param name="readFrom">The dedicated connection that has delivered them; null for the shared one.</param>
-    /// <param name="retriesWaiting">false to ignore the delivery of an entry that waits for its retry here.</param>
+    /// <param name="isFair">true if they come from the queues of fairness keys, which decide about all retries.</param>
     public List<InFlightEntry> Add(
-        StreamEntryReply[] replies, DedicatedConnection? readFrom = null, bool retriesWaiting = true)
+        StreamEntryReply[] replies, DedicatedConnection? readFrom = null, bool isFair = false)
     {
         var added = new List<InFlightEntry>(replies.Length);
         var now = clock.GetTimestamp();
@@ -77,7 +77,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         {
             foreach (var reply in replies)
             {
-                if (TryAdd(reply, readFrom, now, retriesWaiting) is { } entry)
+                if (TryAdd(reply, readFrom, now, isFair) is { } entry)
                 {
                     entry.WaitingBytes = ReadSize.Measure(entry.Fields);
                     bytes += entry.WaitingBytes;
@@ -92,7 +92,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         if (readFrom is not null && added.Count > 0)
         {
             // Entries with fairness keys do not arrive in the order of their ids.
-            var read = new FirstRead(added.MaxBy(entry => StreamEntryId.Parse(entry.Id))!);
+            var read = new FirstRead(isFair ? added.MaxBy(entry => StreamEntryId.Parse(entry.Id))! : added[^1]);
             foreach (var entry in added)
             {
                 // Only an entry without earlier attempts has this instance.
@@ -138,7 +138,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     }
 
     /// <summary>Returns the entry to dispatch; null if it is already queued or running.</summary>
-    private InFlightEntry? TryAdd(StreamEntryReply reply, DedicatedConnection? readFrom, long now, bool retriesWaiting)
+    private InFlightEntry? TryAdd(StreamEntryReply reply, DedicatedConnection? readFrom, long now, bool isFair)
     {
         if (!_entries.TryGetValue(reply.Id, out var entry) || !entry.Is(reply))
         {
@@ -148,7 +148,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
             return entry;
         }
 
-        if (!retriesWaiting || !entry.TryBeginRetry())
+        if (isFair || !entry.TryBeginRetry())
         {
             return null;
         }
