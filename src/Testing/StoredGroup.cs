@@ -33,7 +33,7 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public DateTimeOffset RetryAt { get; set; }
 
-    public Attempts Attempts { get; set; } = Attempts.First;
+    public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
 
     /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }
@@ -91,7 +91,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 return ofHandlers;
             }
 
-            var waits = Open.SelectMany(open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
+            var waits = Open.SelectMany(
+                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
             return ofHandlers.Concat(waits.Where(at => at > state.Now));
         }
     }

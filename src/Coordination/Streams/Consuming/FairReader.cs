@@ -56,7 +56,7 @@ internal sealed class FairReader : EntrySource
     public override Task RedeliverAsync(CancellationToken stopping)
         => Group.RepeatAsync("remove old consumers", _pending.ForgetConsumersAsync, stopping);
 
-    public override void Retry(InFlightEntry entry, Decision decision)
+    public override void Retry(InFlightEntry entry, DeliveryDecision decision)
     {
         entry.WaitForRetry(Group.Clock.GetTimestamp());
         var kind = decision.Scope == RetryScope.FairnessKey ? "hold" : "retry";
