@@ -352,7 +352,7 @@ internal sealed class MemoryConsumer(
         return true;
     }
 
-    private void ScheduleRetry(OpenEntry open, Decision decision)
+    private void ScheduleRetry(OpenEntry open, DeliveryDecision decision)
     {
         // No delivery crashes in memory, so only the next one is open.
         open.Attempts = open.Attempts with { Deliveries = open.Attempts.Ended + 1 };

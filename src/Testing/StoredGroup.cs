@@ -35,7 +35,7 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public DateTimeOffset RetryAt { get; set; }
 
-    public Attempts Attempts { get; set; } = Attempts.First;
+    public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
 
     /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }

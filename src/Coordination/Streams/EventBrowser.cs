@@ -280,7 +280,7 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         var stored = EventOf(part, entry) with
         {
             Consumer = (string?)reply[1],
-            Deliveries = Attempts.Parse((long)reply[3], record).Counted,
+            Deliveries = EntryAttempts.Parse((long)reply[3], record).Counted,
         };
         return new Row(id, await WithFailureAsync(stored, part, query.Group!, id, token).ConfigureAwait(false));
     }

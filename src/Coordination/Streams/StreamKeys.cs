@@ -37,7 +37,7 @@ internal static partial class StreamKeys
     /// <summary>The hash that records the epoch of a group, and whether it is paused.</summary>
     public static string StateOf(string stream, string group) => $"{stream}:state:{Escape(group)}";
 
-    /// <summary>The hash with the <see cref="Streams.Consuming.Attempts"/> of a group's pending entries, by entry id.</summary>
+    /// <summary>The hash with the <see cref="Streams.Consuming.EntryAttempts"/> of a group's pending entries, by entry id.</summary>
     /// <param name="stream">The key of the partition.</param>
     /// <param name="name">The name of the group in Redis; see <see cref="NameOf"/>.</param>
     public static string AttemptsOf(string stream, string name) => $"{stream}:attempts:{Escape(name)}";

@@ -20,7 +20,7 @@ internal sealed class AttemptStore(GroupContext group)
     /// <summary>Stores the attempts of an entry, so that the next instance knows them if this process crashes.</summary>
     /// <returns>false if they could not be stored, or if the entry is no longer assigned to this instance.</returns>
     public async ValueTask<bool> TrySaveAsync(
-        InFlightEntry entry, Attempts attempts, Exception? failure = null, TimeSpan delay = default)
+        InFlightEntry entry, EntryAttempts attempts, Exception? failure = null, TimeSpan delay = default)
     {
         var untilRetry = delay > group.Options.MaxRetryDelay ? delay : group.Options.MaxRetryDelay;
         RedisKey[] keys = [.. group.Keys, StreamKeys.FailureOf(group.Stream, group.Options.Group, entry.Id)];

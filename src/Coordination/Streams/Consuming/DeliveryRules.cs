@@ -13,17 +13,17 @@ internal static class DeliveryRules
     /// <param name="attempts">The attempts so far, including the current one.</param>
     /// <param name="failure">The exception.</param>
     /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
-    public static Decision Decide(
-        this ConsumerGroupOptions options, Attempts attempts, Exception failure, bool isCancelled)
+    public static DeliveryDecision Decide(
+        this ConsumerGroupOptions options, EntryAttempts attempts, Exception failure, bool isCancelled)
     {
         if (isCancelled)
         {
-            return new Decision(EntryOutcome.Cancelled, attempts);
+            return new DeliveryDecision(EntryOutcome.Cancelled, attempts);
         }
 
         if (failure is RetryLaterException later)
         {
-            return new Decision(EntryOutcome.Deferred, attempts.End(), later.Delay, failure);
+            return new DeliveryDecision(EntryOutcome.Deferred, attempts.End(), later.Delay, failure);
         }
 
         if (RedisFailure.IsOutage(failure))
@@ -36,30 +36,32 @@ internal static class DeliveryRules
         if (!isPermanent && failures < options.MaxDeliveries)
         {
             var failed = attempts.End() with { Failures = failures };
-            return new Decision(EntryOutcome.Failed, failed, options.RetryDelayAfter(attempts.Failures), failure);
+            return new DeliveryDecision(
+                EntryOutcome.Failed, failed, options.RetryDelayAfter(attempts.Failures), failure);
         }
 
         var error = $"{failure.GetType().Name}: {failure.Message}";
         if (attempts.GivenUp is { } givenUp)
         {
             var both = givenUp with { Text = $"{givenUp.Text}; the give-up handler failed too, with {error}" };
-            return new Decision(EntryOutcome.DeadLettered, attempts with { GivenUp = both });
+            return new DeliveryDecision(EntryOutcome.DeadLettered, attempts with { GivenUp = both });
         }
 
         var reason = isPermanent ? failure.Message : $"failed in {failures} deliveries, the last time with {error}";
-        return new Decision(EntryOutcome.GivenUp, attempts.GiveUp(reason, failure));
+        return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, failure));
     }
 
     /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
-    public static Decision AfterOutage(this ConsumerGroupOptions options, Attempts attempts, Exception? failure)
+    public static DeliveryDecision AfterOutage(
+        this ConsumerGroupOptions options, EntryAttempts attempts, Exception? failure)
     {
         var delay = options.RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
         var interrupted = attempts.End() with { Interruptions = attempts.Interruptions + 1 };
-        return new Decision(EntryOutcome.Interrupted, interrupted, delay, failure);
+        return new DeliveryDecision(EntryOutcome.Interrupted, interrupted, delay, failure);
     }
 
     /// <summary>Returns true if so many deliveries had no result that the event may be crashing the process.</summary>
-    public static bool SuspectsCrashes(this ConsumerGroupOptions options, Attempts attempts)
+    public static bool SuspectsCrashes(this ConsumerGroupOptions options, EntryAttempts attempts)
         => attempts.Open > Math.Min(options.MaxDeliveries, MaxCrashes);
 
     /// <summary>Returns the longest time before a retry.</summary>
@@ -83,8 +85,8 @@ internal static class DeliveryRules
 /// <param name="Attempts">The new state of the entry.</param>
 /// <param name="Delay">The longest time before the retry.</param>
 /// <param name="Failure">The exception that operators see while the entry waits for its retry; null if there is none.</param>
-internal readonly record struct Decision(
-    EntryOutcome Outcome, Attempts Attempts, TimeSpan Delay = default, Exception? Failure = null)
+internal readonly record struct DeliveryDecision(
+    EntryOutcome Outcome, EntryAttempts Attempts, TimeSpan Delay = default, Exception? Failure = null)
 {
     /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
     public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.GivenUp or EntryOutcome.DeadLettered;

@@ -13,7 +13,7 @@ internal sealed class Dispatcher(
     InFlightEntries inFlight,
     EventProcessor processor,
     Acknowledger acknowledger,
-    Action<InFlightEntry, Decision> retry)
+    Action<InFlightEntry, DeliveryDecision> retry)
 {
     // This limit stops the reader while the workers are busy, so that the reader is at most one batch ahead.
     private readonly Channel<InFlightEntry> _ready = Channel.CreateBounded<InFlightEntry>(group.Options.BatchSize);
@@ -218,7 +218,7 @@ internal sealed class Dispatcher(
         entry.State = EntryState.Running;
         inFlight.EndWait(entry);
 
-        Decision decision;
+        DeliveryDecision decision;
         try
         {
             decision = await processor.ProcessAsync(entry, stopping, drained).ConfigureAwait(false);
@@ -228,7 +228,7 @@ internal sealed class Dispatcher(
             // The worker must continue with other entries. This delivery has no result, so it counts like a crash.
             group.Logger.LogError(
                 e, "Unexpected failure while handling entry {EntryId} of {Stream}.", entry.Id, group.Stream);
-            decision = new Decision(EntryOutcome.Failed, entry.Attempts, group.Options.RetryDelay);
+            decision = new DeliveryDecision(EntryOutcome.Failed, entry.Attempts, group.Options.RetryDelay);
         }
 
         switch (decision.Outcome)

@@ -91,7 +91,7 @@ internal sealed class EntryPipeline : IDisposable
         _closed.Dispose();
     }
 
-    private void Retry(InFlightEntry entry, Decision decision) => _source.Retry(entry, decision);
+    private void Retry(InFlightEntry entry, DeliveryDecision decision) => _source.Retry(entry, decision);
 
     private async Task WaitForHandlersAsync()
     {

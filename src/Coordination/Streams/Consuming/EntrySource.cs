@@ -52,7 +52,7 @@ internal abstract class EntrySource(GroupContext group)
     public virtual Task RedeliverAsync(CancellationToken stopping) => Task.CompletedTask;
 
     /// <summary>Takes an entry back, and delivers it again after the delay of a decision.</summary>
-    public abstract void Retry(InFlightEntry entry, Decision decision);
+    public abstract void Retry(InFlightEntry entry, DeliveryDecision decision);
 
     /// <summary>Ends the delay of an entry. Does nothing unless the entry is waiting for its retry.</summary>
     public abstract void RetryNow(string entryId);

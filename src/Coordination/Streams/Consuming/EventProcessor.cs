@@ -24,7 +24,7 @@ internal sealed class EventProcessor(
     /// <param name="entry">The entry.</param>
     /// <param name="stopping">A token that ends the wait before a handler.</param>
     /// <param name="drained">A token that cancels the handler.</param>
-    public async ValueTask<Decision> ProcessAsync(
+    public async ValueTask<DeliveryDecision> ProcessAsync(
         InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
     {
         var started = group.Clock.GetTimestamp();
@@ -80,15 +80,15 @@ internal sealed class EventProcessor(
         return false;
     }
 
-    private static Decision End(InFlightEntry entry, EntryOutcome outcome) => new(outcome, entry.Attempts);
+    private static DeliveryDecision End(InFlightEntry entry, EntryOutcome outcome) => new(outcome, entry.Attempts);
 
-    private static Decision Handled(InFlightEntry entry, Delivery delivery)
+    private static DeliveryDecision Handled(InFlightEntry entry, Delivery delivery)
     {
         entry.Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null;
         return End(entry, EntryOutcome.Handled);
     }
 
-    private async ValueTask<Decision> DeliverAsync(
+    private async ValueTask<DeliveryDecision> DeliverAsync(
         InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
     {
         try
@@ -108,7 +108,7 @@ internal sealed class EventProcessor(
             if (attempts.IsAfterLastTry)
             {
                 var reason = $"not handled in {attempts.Counted} deliveries";
-                return new Decision(EntryOutcome.GivenUp, attempts.GiveUp(reason, cause: null));
+                return new DeliveryDecision(EntryOutcome.GivenUp, attempts.GiveUp(reason, cause: null));
             }
 
             return await CallHandlerAsync(entry, route, stopping, drained).ConfigureAwait(false);
@@ -162,7 +162,7 @@ internal sealed class EventProcessor(
     }
 
     /// <summary>Waits until the handler may start, and calls it. Only the event's own failures are thrown.</summary>
-    private async ValueTask<Decision> CallHandlerAsync(
+    private async ValueTask<DeliveryDecision> CallHandlerAsync(
         InFlightEntry entry, EventRoute route, CancellationToken stopping, CancellationToken drained)
     {
         var delivery = DeliveryOf(entry, route);
@@ -209,7 +209,7 @@ internal sealed class EventProcessor(
 
     /// <summary>Gives an entry its last try after many crashes, and then releases <see cref="GroupContext.LastTry"/>.</summary>
     /// <remarks>Another entry may have caused the crashes. Only one entry at a time is therefore blamed for a crash.</remarks>
-    private async Task<Decision> RunLastTryAsync(
+    private async Task<DeliveryDecision> RunLastTryAsync(
         InFlightEntry entry, EventRoute route, Delivery delivery, CancellationToken drained)
     {
         try
@@ -262,7 +262,8 @@ internal sealed class EventProcessor(
     }
 
     /// <summary>Calls the <see cref="IGiveUpHandler{T}"/> if there is one, unless the event has its final commit.</summary>
-    private async ValueTask<Decision> GiveUpAsync(InFlightEntry entry, Attempts givenUp, CancellationToken drained)
+    private async ValueTask<DeliveryDecision> GiveUpAsync(
+        InFlightEntry entry, EntryAttempts givenUp, CancellationToken drained)
     {
         try
         {
@@ -282,7 +283,7 @@ internal sealed class EventProcessor(
         var route = Routes.Of(entry);
         if (route?.GiveUpAsync is null || group.Options.SuspectsCrashes(givenUp))
         {
-            return new Decision(EntryOutcome.DeadLettered, givenUp);
+            return new DeliveryDecision(EntryOutcome.DeadLettered, givenUp);
         }
 
         // Record this first. Otherwise, a later delivery could succeed after the event has been compensated for.
@@ -295,7 +296,7 @@ internal sealed class EventProcessor(
         return await CallGiveUpHandlerAsync(entry, route, drained).ConfigureAwait(false);
     }
 
-    private async Task<Decision> CallGiveUpHandlerAsync(
+    private async Task<DeliveryDecision> CallGiveUpHandlerAsync(
         InFlightEntry entry, EventRoute route, CancellationToken drained)
     {
         var reason = entry.Attempts.GivenUp!.Text;
@@ -325,7 +326,7 @@ internal sealed class EventProcessor(
         return End(entry, EntryOutcome.DeadLettered);
     }
 
-    private async ValueTask<Decision> DeadLetterAsync(InFlightEntry entry, Decision decision)
+    private async ValueTask<DeliveryDecision> DeadLetterAsync(InFlightEntry entry, DeliveryDecision decision)
     {
         try
         {
@@ -338,7 +339,7 @@ internal sealed class EventProcessor(
         }
     }
 
-    private async ValueTask<Decision> PostponeAsync(InFlightEntry entry)
+    private async ValueTask<DeliveryDecision> PostponeAsync(InFlightEntry entry)
     {
         try
         {
@@ -356,7 +357,7 @@ internal sealed class EventProcessor(
         => delivery.CallAsync(handlerAsync, group.Clock, _reportOverdue, drained);
 
     /// <summary>Applies the rules for retries to an exception, and reports an outage.</summary>
-    private Decision Decide(InFlightEntry entry, Exception failure, CancellationToken drained)
+    private DeliveryDecision Decide(InFlightEntry entry, Exception failure, CancellationToken drained)
     {
         var isCancelled = group.Fence is { IsLost: true } || drained.IsCancellationRequested;
         var decision = group.Options.Decide(entry.Attempts, failure, isCancelled);
@@ -368,7 +369,7 @@ internal sealed class EventProcessor(
         return decision;
     }
 
-    private Decision Interrupt(InFlightEntry entry, Exception? failure)
+    private DeliveryDecision Interrupt(InFlightEntry entry, Exception? failure)
     {
         if (failure is not null)
         {

@@ -26,7 +26,7 @@ internal sealed class GroupReader(
         return Task.WhenAll(retrying, Group.RepeatAsync("take over entries", pending.ReclaimAsync, stopping));
     }
 
-    public override void Retry(InFlightEntry entry, Decision decision)
+    public override void Retry(InFlightEntry entry, DeliveryDecision decision)
     {
         _retries.Add(entry, decision.DelayWithJitter());
         Group.Signal(ConsumerSignal.RetryScheduled);

@@ -73,8 +73,8 @@ internal sealed class HandlerTelemetry(GroupContext group)
         var links = entries.Select(ProducerOf)
             .Where(producer => producer != default)
             .Select(producer => new ActivityLink(producer));
-        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
-            ActivityKind.Consumer, parent, group.Tags, links, name: $"process {group.Part.Stream}");
+        var activity = CoordinationDiagnostics.ActivitySource
+            .StartActivity(ActivityKind.Consumer, parent, group.Tags, links, name: $"process {group.Part.Stream}");
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", "XREADGROUP");
         activity?.SetTag("messaging.client.id", group.Consumer);

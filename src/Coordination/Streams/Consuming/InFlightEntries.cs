@@ -90,7 +90,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
             foreach (var entry in added)
             {
                 // Only an entry without earlier attempts has this instance.
-                entry.FirstRead = ReferenceEquals(entry.Attempts, Attempts.First) ? read : null;
+                entry.FirstRead = ReferenceEquals(entry.Attempts, EntryAttempts.First) ? read : null;
             }
         }
 

@@ -40,7 +40,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
         set => _state = value;
     }
 
-    public Attempts Attempts { get; set; } = delivered.Attempts ?? Attempts.First;
+    public EntryAttempts Attempts { get; set; } = delivered.Attempts ?? EntryAttempts.First;
 
     /// <summary>Gets the fields; empty while the entry is unloaded.</summary>
     public NameValueEntry[] Fields { get; private set; } = delivered.Fields;
@@ -114,7 +114,7 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
         // Retried entries come through the shared connection, which may lead to a different server.
         VerifiedBy = null;
         Fields = reply.Fields;
-        Attempts = Attempts.ContinueWith(reply.Attempts ?? Attempts.First);
+        Attempts = Attempts.ContinueWith(reply.Attempts ?? EntryAttempts.First);
         TouchedAt = touchedAt;
         State = EntryState.Queued;
     }

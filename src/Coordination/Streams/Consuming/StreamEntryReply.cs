@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="Id">The entry id.</param>
 /// <param name="Fields">The fields.</param>
 /// <param name="Attempts">The attempts of a claimed entry; null for a new one.</param>
-internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, Attempts? Attempts = null)
+internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fields, EntryAttempts? Attempts = null)
 {
     /// <summary>Parses a list of <c>[id, [name, value, ...]]</c>. See <c>with-attempts.lua</c> for claimed entries.</summary>
     public static StreamEntryReply[] ParseAll(RedisResult entries)
@@ -24,7 +24,7 @@ internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fie
             fields[i] = new NameValueEntry((RedisValue)pairs[2 * i], (RedisValue)pairs[(2 * i) + 1]);
         }
 
-        var attempts = entry.Length > 2 ? Attempts.Parse((long)entry[2], (RedisValue)entry[3]) : null;
+        var attempts = entry.Length > 2 ? EntryAttempts.Parse((long)entry[2], (RedisValue)entry[3]) : null;
         return new StreamEntryReply((string)entry[0]!, StreamFields.Unpack(fields), attempts);
     }
 }

@@ -9,9 +9,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// Redis counts each delivery, and the consumer records each one that has ended. The difference is the number of
 /// crashes. An entry that succeeds in its first delivery never gets a record.
 /// </remarks>
-internal sealed record Attempts
+internal sealed record EntryAttempts
 {
-    public static readonly Attempts First = new() { Deliveries = 1 };
+    public static readonly EntryAttempts First = new() { Deliveries = 1 };
 
     /// <summary>Gets the number of deliveries that Redis has counted.</summary>
     [JsonIgnore]
@@ -41,12 +41,12 @@ internal sealed record Attempts
     public long Counted => GivenUp?.Deliveries ?? Failures + Open - (IsAfterLastTry ? 1 : 0);
 
     /// <summary>Combines the delivery count of Redis with the stored record, which is null if there is none.</summary>
-    public static Attempts Parse(long deliveries, RedisValue record)
+    public static EntryAttempts Parse(long deliveries, RedisValue record)
     {
         try
         {
             var stored = record.IsNull ? null : JsonSerializer.Deserialize(
-                (byte[])record!, AttemptsJson.Default.Attempts);
+                (byte[])record!, AttemptsJson.Default.EntryAttempts);
             return (stored ?? First) with { Deliveries = deliveries };
         }
         catch (JsonException)
@@ -56,13 +56,13 @@ internal sealed record Attempts
         }
     }
 
-    public byte[] ToRecord() => JsonSerializer.SerializeToUtf8Bytes(this, AttemptsJson.Default.Attempts);
+    public byte[] ToRecord() => JsonSerializer.SerializeToUtf8Bytes(this, AttemptsJson.Default.EntryAttempts);
 
     /// <summary>Ends the current delivery without counting it against the event.</summary>
-    public Attempts End() => this with { Ended = Ended + 1 };
+    public EntryAttempts End() => this with { Ended = Ended + 1 };
 
     /// <summary>Starts afresh for the give-up handler, whose first call belongs to the current delivery.</summary>
-    public Attempts GiveUp(string reason, Exception? cause) => new()
+    public EntryAttempts GiveUp(string reason, Exception? cause) => new()
     {
         Deliveries = Deliveries,
         Ended = Deliveries - 1,
@@ -70,7 +70,7 @@ internal sealed record Attempts
     };
 
     /// <summary>Returns the attempts of the next delivery. Redis may have missed the end of this one in an outage.</summary>
-    public Attempts ContinueWith(Attempts stored)
+    public EntryAttempts ContinueWith(EntryAttempts stored)
     {
         if (stored.Ended >= Ended)
         {
@@ -91,5 +91,5 @@ internal sealed record GiveUpReason(string Text, string StackTrace, long Deliver
 }
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
-[JsonSerializable(typeof(Attempts))]
+[JsonSerializable(typeof(EntryAttempts))]
 internal sealed partial class AttemptsJson : JsonSerializerContext;
