@@ -61,7 +61,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]
     private static partial Regex OptionsClass();
 
-    [GeneratedRegex("""^    public (required )?[^\s(]+(<[^(]*>)?\?? (?<name>\w+)(\s*=> _| \{ get; (set|init);|\s*\{\s*get( =>|\s*\{)[^}]*set)""",
+    [GeneratedRegex("""^    public (required )?[^\s(]+(<[^(\n]*>)?\?? (?<name>\w+)(\s*=> _| \{ get; (set|init);|\s*\{\s*get( =>|\s*\{)[^}]*set)""",
         RegexOptions.Multiline)]
     private static partial Regex Property();
 }
