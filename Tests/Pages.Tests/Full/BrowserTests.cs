@@ -1,5 +1,6 @@
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Playwright;
 using StackExchange.Redis;
 using Xunit;
@@ -109,6 +110,29 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
         await tab.ShowsAsync("Run timer now?");
         await tab.Button("Run timer now").Last.ClickAsync();
         await Eventually.TrueAsync(() => host.Mailer.Sent.Any(sent => sent.Mail.Subject == "Survey"), "the timer fires");
+    }
+
+    [ProgramFact(RequiredProgram.Chromium)]
+    public async Task Operator_deletes_the_backlog_of_a_paused_key_and_resumes_it()
+    {
+        await using var host = await StartAsync(configure: services => services.AddRedisCoordinationCore()
+            .ConfigureEvent<OrderPlaced>(events => events.FairnessKey = placed => placed.OrderId));
+        var groups = host.Get<IConsumerGroups>();
+        await groups.CreateAsync(Orders, "payments", StartPosition.Beginning);
+        await groups.PauseKeyAsync(Orders, "payments", "north");
+        await host.Publisher.PublishAsync(new OrderPlaced("north", 1));
+        await Eventually.TrueAsync(
+            async () => await groups.ListBacklogsAsync(Orders, "payments") is [{ Count: 1 }], "the event is sorted");
+        await using var tab = await OpenPage.SignInAsync(chromium, host);
+
+        await tab.Button("Delete backlog north in payments").ClickAsync();
+        await tab.Page.GetByRole(AriaRole.Dialog).GetByRole(AriaRole.Button, new() { Name = "Delete" }).ClickAsync();
+        await tab.ShowsAsync("The backlog of north is deleted.");
+        Assert.Equal([new("north", 0, true)], await groups.ListBacklogsAsync(Orders, "payments"));
+
+        await tab.Button("Resume north in payments").ClickAsync();
+        await tab.ShowsAsync("The key north is resumed.");
+        Assert.Empty(await groups.ListBacklogsAsync(Orders, "payments"));
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
