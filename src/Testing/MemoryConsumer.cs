@@ -8,7 +8,12 @@ namespace AspireRedis.Testing;
 /// <summary>Calls the handlers of one group in one host. It follows the <see cref="DeliveryRules"/>.</summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "A stuck handler may outlive the consumer.")]
 internal sealed class MemoryConsumer(
-    MemoryState state, MemoryHost host, EventStream stream, EventRoute[] routes, ConsumerGroupOptions options, IMarkStore marks,
+    MemoryState state,
+    MemoryHost host,
+    EventStream stream,
+    EventRoute[] routes,
+    ConsumerGroupOptions options,
+    IMarkStore marks,
     ILogger logger) : IConsumer
 {
     private readonly CancellationTokenSource _drained = new();
@@ -28,9 +33,9 @@ internal sealed class MemoryConsumer(
     /// <summary>Gets a value indicating whether only one instance at a time reads each partition.</summary>
     public bool IsPartitioned => stream.Parts.Count > 1;
 
-    public int MaxPending => options.MaxPending;
+    public bool IsFair => routes[0].HasFairnessKey;
 
-    public int MaxBatchedEvents => options.MaxBatchedEvents;
+    public ConsumerGroupOptions Options => options;
 
     private StoredStream Stored => state.StreamOf(stream.Name);
 
@@ -47,7 +52,11 @@ internal sealed class MemoryConsumer(
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        state.Change(() => (_hasStarted, IsReading) = (true, !stopping.IsCancellationRequested));
+        state.Change(() =>
+        {
+            _hasStarted = true;
+            IsReading = !stopping.IsCancellationRequested;
+        });
         await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var running = state.Change(() =>
         {
@@ -55,12 +64,14 @@ internal sealed class MemoryConsumer(
             return Task.WhenAll(_running.Where(call => !call.Key.IsAsleep).Select(call => call.Value));
         });
         // This wait uses the real clock, because no test advances its fake clock while it disposes a host.
-        await running.WaitAsync(options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await running.WaitAsync(
+            options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _drained.CancelAsync().ConfigureAwait(false);
         state.Change(Leave);
     }
 
-    public bool HasRoom(int runningInGroup) => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
+    public bool HasRoom(int runningInGroup)
+        => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
 
     public EventRoute? RouteOf(StoredEntry entry) => Array.Find(routes, route => route.EventName == entry.EventName);
 
@@ -85,7 +96,6 @@ internal sealed class MemoryConsumer(
 
     public void Start(StoredGroup group, OpenEntry open)
     {
-        open.HasStarted = true;
         open.IsRunning = true;
         var work = new RunningWork(state, options.HandlerTimeout);
         var earlierFaults = open.ProvokedFaults;
@@ -120,6 +130,7 @@ internal sealed class MemoryConsumer(
             Start(group, batch[0]);
             return;
         }
+
         batch.ForEach(open => open.IsRunning = true);
         var work = new RunningWork(state, options.HandlerTimeout);
         _running[work] = Background.Run(async () =>
@@ -158,11 +169,13 @@ internal sealed class MemoryConsumer(
         {
             return;
         }
+
         group.Consumers.Remove(this);
         foreach (var route in routes)
         {
             group.FormerTypes[route.EventName] = state.Now + HandledTypes.Lifetime - HandledTypes.Interval;
         }
+
         foreach (var open in group.Open.Where(open => open.Reader == this))
         {
             var mustBecomeIdle = !IsPartitioned && open.RetryAt > state.Now;
@@ -180,12 +193,14 @@ internal sealed class MemoryConsumer(
             using var last = new Delivery(marks, stream.Name, entry.EventName, context, options, logger);
             if (open.GivenUp is not null && await last.TryResumeAsync(_drained.Token).ConfigureAwait(false))
             {
-                open.GivenUp = null;
+                open.Attempts = open.Attempts with { GivenUp = null };
                 open.Marks = last.Marks.Keys;
                 return null;
             }
+
             var route = RouteOf(entry)
-                ?? throw new StreamDecodeException($"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
+                ?? throw new StreamDecodeException(
+                    $"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
             // This throws if the ordering key could not be determined.
             _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
             using var delivery = new Delivery(marks, stream.Name, entry.EventName, context, options, logger)
@@ -195,8 +210,12 @@ internal sealed class MemoryConsumer(
                 IsRepeated = open.IsRepeated || route.IsBatched,
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             };
-            var handlerAsync = open.GivenUp is not { Reason: var reason } ? route.HandleAsync
-                : (_, token) => route.GiveUpAsync?.Invoke(delivery, reason, token) ?? Task.CompletedTask;
+            var handlerAsync = route.HandleAsync;
+            if (open.GivenUp is { } reason)
+            {
+                handlerAsync = (_, token) => route.GiveUpAsync?.Invoke(delivery, reason.Text, token) ?? Task.CompletedTask;
+            }
+
             await CallAsync(handlerAsync, delivery).ConfigureAwait(false);
             open.Marks ??= delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             return null;
@@ -215,16 +234,19 @@ internal sealed class MemoryConsumer(
             var route = RouteOf(batch[0].Entry)!;
             // This throws if an ordering key could not be determined.
             batch.ForEach(open => _ = open.OrderingKey!.Value);
-            var deliveries = batch.ConvertAll(open => new Delivery(marks, stream.Name, route.EventName, ContextOf(open), options, logger)
+            var deliveries = batch.ConvertAll(
+                open => new Delivery(marks, stream.Name, route.EventName, ContextOf(open), options, logger)
             {
                 Event = route.Decode(open.Entry.Fields),
                 FaultAfterWrite = state.FailAfterEachWrite ? FaultOfNextAttempt(open) : null,
             });
-            var isHandled = await BatchDelivery.RunAsync(deliveries, route, CallAsync, _drained.Token).ConfigureAwait(false);
+            var isHandled = await BatchDelivery.RunAsync(deliveries, route, CallAsync, _drained.Token)
+                .ConfigureAwait(false);
             foreach (var (open, delivery) in batch.Zip(deliveries))
             {
                 open.Marks = delivery.MayHaveMarks ? delivery.Marks.Keys : null;
             }
+
             return isHandled;
         }
         catch (Exception e)
@@ -235,13 +257,15 @@ internal sealed class MemoryConsumer(
     }
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery)
-        => options.CallAsync(handlerAsync, delivery, state.Clock, onOverdue: null, _drained.Token);
+        => delivery.CallAsync(handlerAsync, state.Clock, onOverdue: null, _drained.Token);
 
-    private EventContext ContextOf(OpenEntry open) => new(StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
+    private EventContext ContextOf(OpenEntry open) => new(
+        StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
     {
         OccurredAt = StreamFields.OccurredAtOf(open.Entry.Id, open.Entry.Fields),
         DeliveryCount = open.Deliveries,
         Headers = StreamFields.HeadersOf(open.Entry.Fields),
+        FairnessKey = IsFair ? open.Entry.FairnessKey : null,
         Group = options.Group,
         Epoch = open.Epoch,
         Stream = open.Entry.Key,
@@ -258,6 +282,7 @@ internal sealed class MemoryConsumer(
             {
                 return null;
             }
+
             open.ProvokedFaults++;
             return new RedisOutcomeUnknownException(new TimeoutException("The test has set FailAfterEachWrite."));
         };
@@ -268,65 +293,92 @@ internal sealed class MemoryConsumer(
     {
         if (failure is null)
         {
-            var isRepeated = state.DeliverEventsTwice && !open.WasHandled;
-            open.WasHandled = true;
-            if (isRepeated && state.DuplicateDelay > TimeSpan.Zero && open.GivenUp is null)
-            {
-                open.Release(state.Now + state.DuplicateDelay);
-            }
-            return !isRepeated && (open.GivenUp is null || DeadLetter(open, open.GivenUp.Value.Reason));
+            return IsFinishedAfterSuccess(open);
         }
+
         var age = state.Now - StreamFields.AppendedAt(open.Entry.Id);
         if (failure is StreamDecodeException { IsNewerVersion: true } && age < options.NewerVersionsWait)
         {
             open.Release(state.Now + options.MinIdle);
             return false;
         }
-        var decision = options.Decide(failure, open.Failures, open.Interruptions, _drained.IsCancellationRequested);
+
+        var decision = options.Decide(open.Attempts, failure, _drained.IsCancellationRequested);
         if (decision.BlamesEvent)
         {
-            logger.LogWarning(failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
+            logger.LogWarning(
+                failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
                 options.Group, open.Entry.Id, stream.Name, open.Deliveries);
         }
-        if (decision.Outcome == EntryOutcome.DeadLettered)
+
+        open.Attempts = decision.Attempts;
+        switch (decision.Outcome)
         {
-            return GiveUp(open, failure);
+            case EntryOutcome.DeadLettered:
+                DeadLetter(open);
+                return true;
+
+            case EntryOutcome.GivenUp:
+                // The give-up handler runs next.
+                open.ProvokedFaults = 0;
+                open.WasHandled = false;
+                return false;
+
+            default:
+                ScheduleRetry(open, decision);
+                return false;
         }
-        open.Failures += decision.Outcome == EntryOutcome.Failed ? 1 : 0;
-        open.Interruptions += decision.Outcome == EntryOutcome.Interrupted ? 1 : 0;
+    }
+
+    private bool IsFinishedAfterSuccess(OpenEntry open)
+    {
+        var needsDuplicate = state.DeliverEventsTwice && !open.WasHandled;
+        open.WasHandled = true;
+        if (needsDuplicate)
+        {
+            if (state.DuplicateDelay > TimeSpan.Zero && open.GivenUp is null)
+            {
+                open.Release(state.Now + state.DuplicateDelay);
+            }
+
+            return false;
+        }
+
+        if (open.GivenUp is not null)
+        {
+            DeadLetter(open);
+        }
+
+        return true;
+    }
+
+    private void ScheduleRetry(OpenEntry open, DeliveryDecision decision)
+    {
+        // No delivery crashes in memory, so only the next one is open.
+        open.Attempts = open.Attempts with { Deliveries = open.Attempts.Ended + 1 };
+
         // Production shortens this delay at random. A test gets the maximum, so that it is repeatable.
         open.RetryAt = state.Now + decision.Delay;
+        Stored.Groups.GetValueOrDefault(options.Group)?.Hold(open, decision.Scope);
         if (open.OrderingKey is { IsValueCreated: false })
         {
             // The key could not be determined. The retry tries again.
             open.OrderingKey = null;
         }
-        return false;
     }
 
-    /// <summary>Lets the give-up handler run next. If that handler has failed, moves the entry to the dead letters.</summary>
-    private bool GiveUp(OpenEntry open, Exception failure)
+    private void DeadLetter(OpenEntry open)
     {
-        if (open.GivenUp is { Reason: var reason })
+        var entry = open.Entry;
+        var reason = open.GivenUp!;
+        var letter = new DeadLetter(
+            Stored.NextDeadLetterId(), stream.Name, options.Group, entry.Id, reason.Text, reason.Deliveries, state.Now,
+            StreamFields.ToText(entry.Fields))
         {
-            return DeadLetter(open, DeliveryRules.ReasonFor(reason, failure));
-        }
-        open.GivenUp = (DeliveryRules.ReasonFor(failure, open.Failures + 1), failure, open.Deliveries);
-        open.Failures = 0;
-        open.ProvokedFaults = 0;
-        open.WasHandled = false;
-        return false;
-    }
-
-    private bool DeadLetter(OpenEntry open, string reason)
-    {
-        var (entry, (_, cause, deliveries)) = (open.Entry, open.GivenUp!.Value);
-        var fields = entry.Fields.ToDictionary(field => (string)field.Name!, field => (string)field.Value!);
-        Stored.DeadLetters.Add((new(Stored.NextDeadLetterId(), stream.Name, options.Group, entry.Id, reason, deliveries, state.Now, fields)
-        {
-            StackTrace = cause.ToString(),
-        }, entry));
-        logger.LogError("Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason);
-        return true;
+            StackTrace = reason.StackTrace,
+        };
+        Stored.DeadLetters.Add((letter, entry));
+        logger.LogError(
+            "Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason.Text);
     }
 }

@@ -19,9 +19,7 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
     public Lazy<string?>? OrderingKey { get; set; }
 
-    public bool IsPending => ReadNumber > 0;
-
-    public bool HasStarted { get; set; }
+    public bool IsPending => ReadNumber > 0 || IsRunning;
 
     public bool IsRunning { get; set; }
 
@@ -35,17 +33,14 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public DateTimeOffset RetryAt { get; set; }
 
-    /// <summary>Gets or sets the number of failures of the handler or, after giving up, of the give-up handler.</summary>
-    public int Failures { get; set; }
-
-    public int Interruptions { get; set; }
+    public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
 
     /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
     public int ProvokedFaults { get; set; }
 
-    public (string Reason, Exception Cause, long Deliveries)? GivenUp { get; set; }
+    public GiveUpReason? GivenUp => Attempts.GivenUp;
 
-    public long Deliveries => GivenUp?.Deliveries ?? Failures + (WasHandled ? 2 : 1);
+    public long Deliveries => GivenUp?.Deliveries ?? Attempts.Counted + (WasHandled ? 1 : 0);
 
     /// <summary>Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.</summary>
     public void Release(DateTimeOffset readableAt)
@@ -67,6 +62,11 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public bool IsPaused { get; set; }
 
+    /// <summary>Gets or sets the time until which a handler has asked the whole group to wait.</summary>
+    public DateTimeOffset HeldUntil { get; set; }
+
+    public KeyTurns Keys { get; } = new(state);
+
     /// <summary>Gets the unfinished entries, oldest first.</summary>
     public List<OpenEntry> Open { get; } = [];
 
@@ -78,10 +78,38 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
 
     // Every entry that can start does so at once, unless the host of its consumer is still starting.
-    public bool IsBusy => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
+    public bool IsBusy
+        => Consumers.Exists(consumer => consumer.IsStarting || consumer.Running.Any(work => !work.IsAsleep));
 
-    public IEnumerable<DateTimeOffset> Deadlines => Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines)
-        .Concat(HasReader && !IsPaused ? Open.Select(open => open.RetryAt).Where(at => at > state.Now) : []);
+    public IEnumerable<DateTimeOffset> Deadlines
+    {
+        get
+        {
+            var ofHandlers = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
+            if (!HasReader || IsPaused)
+            {
+                return ofHandlers;
+            }
+
+            var waits = Open.SelectMany(
+                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
+            return ofHandlers.Concat(waits.Where(at => at > state.Now));
+        }
+    }
+
+    /// <summary>Makes other events wait as long as an entry.</summary>
+    public void Hold(OpenEntry open, RetryScope scope)
+    {
+        if (scope == RetryScope.FairnessKey)
+        {
+            Keys.Hold(open.Entry.FairnessKey, open.RetryAt);
+        }
+
+        if (scope == RetryScope.Group && open.RetryAt > HeldUntil)
+        {
+            HeldUntil = open.RetryAt;
+        }
+    }
 
     public void Add(StoredEntry entry)
     {
@@ -100,14 +128,22 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
     public bool Handles(StoredEntry entry)
-        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null) || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
+        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
+            || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
 
     public void StartDueWork()
     {
-        if (Open.Count == 0 || IsPaused || !HasReader)
+        if (Open.Count == 0 || IsPaused || !HasReader || HeldUntil > state.Now)
         {
             return;
         }
+
+        if (Consumers.Exists(consumer => consumer.IsReading && consumer.IsFair))
+        {
+            Keys.StartDueWork(this);
+            return;
+        }
+
         Read();
         var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
             .GroupBy(open => (open.Reader!, open.Entry.Key));
@@ -128,6 +164,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
             {
                 continue;
             }
+
             if (reader.BatchRouteOf(open) is not { } route)
             {
                 reader.Start(this, open);
@@ -143,7 +180,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
         => [.. backlog.GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
             .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
-            .Take(reader.MaxBatchedEvents)];
+            .Take(reader.Options.MaxBatchedEvents)];
 
     /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
     private void Read()
@@ -151,20 +188,23 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         List<Backlog> backlogs = [];
         foreach (var open in Open.Where(open => open.Reader is not null))
         {
-            BacklogOf(open.Reader!, open).Add(open);
+            BacklogOf(open.Reader!, open).Count++;
         }
+
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
         {
             // A partition changes its reader only when that reader has no entries left.
-            var holder = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
-            var candidates = holder is null ? readers.Select((_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
+            var holder = backlogs.Find(
+                backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
+            var candidates = holder is null ? readers.Select(
+                (_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
             if (candidates.FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom) is { } next)
             {
                 open.Reader = next;
                 open.ReadNumber = ++_reads;
                 open.OrderingKey = null;
-                BacklogOf(next, open).Add(open);
+                BacklogOf(next, open).Count++;
             }
         }
 
@@ -176,22 +216,16 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
                 found = new Backlog(reader, open.Entry.Key);
                 backlogs.Add(found);
             }
+
             return found;
         }
     }
 
-    /// <summary>Measures the entries that one consumer has read from one partition.</summary>
+    /// <summary>Counts the entries that one consumer has read from one partition.</summary>
     private sealed record Backlog(MemoryConsumer Reader, string Key)
     {
-        private int _count;
-        private long _waitingBytes;
+        public int Count { get; set; }
 
-        public bool HasRoom => ReadSize.HasRoom(_waitingBytes, _count, Reader.MaxPending);
-
-        public void Add(OpenEntry open)
-        {
-            _count++;
-            _waitingBytes += open.HasStarted ? 0 : open.Entry.Size;
-        }
+        public bool HasRoom => Count < Reader.Options.MaxPending;
     }
 }

@@ -33,6 +33,7 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
         {
             Found++;
         }
+
         return false;
     }
 }

@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using StackExchange.Redis;
 
@@ -10,6 +12,7 @@ internal sealed class EventType
     private readonly Schema _schema;
     private readonly EventEncoding _encoding;
     private readonly Func<object, string?>? _partitionKeyOf;
+    private readonly Func<object, string?>? _fairnessKeyOf;
     private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier;
 
     /// <exception cref="InvalidOperationException">An option is invalid.</exception>
@@ -20,15 +23,19 @@ internal sealed class EventType
         Version = options.Version;
         Stream = stream;
         _partitionKeyOf = options.PartitionKeyOf;
+        _fairnessKeyOf = options.FairnessKeyOf;
         OrderingKeyOf = options.OrderingKeyOf;
         if (Version < 1 || options.Upcasts.Keys.Any(earlier => earlier >= Version))
         {
-            throw new InvalidOperationException($"The Version of the event {type} must be at least 1, and above each version in Upcast.");
+            throw new InvalidOperationException(
+                $"The Version of the event {type} must be at least 1, and above each version in Upcast.");
         }
+
         _schema = new Schema(type, json);
         _encoding = new EventEncoding(Name, _schema.Json);
         _earlier = options.Upcasts.ToDictionary(
-            earlier => earlier.Key, earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
+            earlier => earlier.Key,
+            earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
     }
 
     public Type Type { get; }
@@ -39,15 +46,19 @@ internal sealed class EventType
 
     public EventStream Stream { get; }
 
+    public bool HasFairnessKey => _fairnessKeyOf is not null;
+
     /// <summary>Gets the function that returns the ordering key of an event; null if events of this type are not ordered.</summary>
     public Func<object, string?>? OrderingKeyOf { get; }
 
     /// <summary>Returns the partition key of an event; null if the stream has no partitions.</summary>
     /// <exception cref="ArgumentException">The event's partition key is null.</exception>
     public string? PartitionKeyOf(object value) => Stream.Layout.Partitions is null ? null
-        : _partitionKeyOf!(value) ?? throw new ArgumentException($"The PartitionKey of this {Type} is null.", nameof(value));
+        : _partitionKeyOf!(value) ?? throw new ArgumentException(
+            $"The PartitionKey of this {Type} is null.", nameof(value));
 
-    public StreamPart PartOf(string? partitionKey) => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+    public StreamPart PartOf(string? partitionKey)
+        => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
 
     /// <summary>Returns the alternating field names and values of an event's entry.</summary>
     /// <param name="value">The event.</param>
@@ -56,11 +67,16 @@ internal sealed class EventType
     /// <param name="headers">The headers; null if there are none.</param>
     /// <param name="span">The span that becomes the parent of the handlers' spans; null if there is none.</param>
     public RedisValue[] Encode(
-        object value, string eventId, DateTimeOffset occurredAt, IReadOnlyDictionary<string, string>? headers, Activity? span)
+        object value,
+        string eventId,
+        DateTimeOffset occurredAt,
+        IReadOnlyDictionary<string, string>? headers,
+        Activity? span)
     {
         _schema.CheckFirstValue(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
+        AddFairnessKey(fields, value);
         StreamFields.AddHeaders(fields, headers);
         span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
         _encoding.Encode(value, fields);
@@ -75,6 +91,7 @@ internal sealed class EventType
         {
             return _encoding.Decode(fields);
         }
+
         var isNumber = version.TryParse(out int number);
         if (!isNumber || !_earlier.TryGetValue(number, out var earlier))
         {
@@ -85,6 +102,7 @@ internal sealed class EventType
                 IsNewerVersion = isNumber && number > Version,
             };
         }
+
         var old = earlier.Encoding.Decode(fields);
         try
         {
@@ -93,6 +111,40 @@ internal sealed class EventType
         catch (Exception e)
         {
             throw new StreamDecodeException($"'{Name}' of version {number} cannot be upcast: {e.Message}");
+        }
+    }
+
+    /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
+    /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
+    private void AddFairnessKey(List<RedisValue> fields, object value)
+    {
+        if (_fairnessKeyOf is null)
+        {
+            return;
+        }
+
+        var key = _fairnessKeyOf(value);
+        if (string.IsNullOrEmpty(key))
+        {
+            throw new ArgumentException($"The FairnessKey of this {Type} is null or empty.", nameof(value));
+        }
+
+        KeyBacklog.Validate(key);
+        if (Stream.Parts.Count > 1 && key != PartitionKeyOf(value))
+        {
+            throw new ArgumentException(
+                $"The FairnessKey of this {Type} differs from its partition key, so its limits would apply in each "
+                + "partition separately. Use the same key for both, or no partitions.",
+                nameof(value));
+        }
+
+        fields.AddRange(StreamFields.RawFairnessKey, key);
+        if (OrderingKeyOf is not null)
+        {
+            // An ordering key can be long, or contain personal data.
+            var orderingKey = OrderingKeyOf(value);
+            var hash = orderingKey is null ? [] : SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey))[..9];
+            fields.AddRange(StreamFields.RawOrderingHash, Convert.ToBase64String(hash));
         }
     }
 }
