@@ -30,7 +30,7 @@ public sealed class LocalCluster : LocalDeployment
     public override Task<string> DirectConnectionStringAsync(CancellationToken cancellationToken = default)
         => Task.FromResult(Topology.PlainConnectionString);
 
-    public override Task<string?> MissingAsync(CancellationToken cancellationToken) => Control.MissingAsync(cancellationToken);
+    public override Task<string?> MissingAsync(CancellationToken cancellationToken) => Control.FindProblemAsync(cancellationToken);
 
     /// <summary>Returns the primary of a slot, according to the reachable nodes.</summary>
     /// <param name="slot">The slot.</param>

@@ -34,7 +34,7 @@ public sealed class LocalRedis : LocalDeployment
     public override async Task<string> DirectConnectionStringAsync(CancellationToken cancellationToken = default)
         => Topology.ConnectionStringOf(await CurrentPrimaryAsync(cancellationToken));
 
-    public override Task<string?> MissingAsync(CancellationToken cancellationToken) => _probe.MissingAsync(cancellationToken);
+    public override Task<string?> MissingAsync(CancellationToken cancellationToken) => _probe.FindProblemAsync(cancellationToken);
 
     /// <inheritdoc cref="RedisTopologyProbe.CurrentPrimaryAsync"/>
     internal Task<RedisNode> CurrentPrimaryAsync(CancellationToken cancellationToken = default)
@@ -136,7 +136,7 @@ public sealed class LocalRedis : LocalDeployment
         if (isNew && Topology.Options is { Standby: null, OnlyLockNodes: false })
         {
             // Waits for the replicas before it starts the Sentinels. A Sentinel looks for replicas at startup, and then only every 10 s.
-            await Poll.UntilAsync(async token => _probe.MissingServers(Topology.Primary, await _probe.ReportAsync(token, Topology.Servers)),
+            await Poll.UntilAsync(async token => _probe.FindServerProblem(Topology.Primary, await _probe.ReportAsync(token, Topology.Servers)),
                 DefaultBound, "the replicas are in sync", cancellationToken);
         }
 

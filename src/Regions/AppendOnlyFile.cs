@@ -13,31 +13,34 @@ internal static class AppendOnlyFile
     /// <summary>Returns the writes that follow the last marker command.</summary>
     /// <param name="directory">The directory with the files and their manifest.</param>
     /// <param name="name">The server's <c>appendfilename</c> setting.</param>
-    /// <param name="isMark">Returns true if a command is a marker.</param>
+    /// <param name="isMarker">Returns true if a command is a marker.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The commands, and whether a marker was found. If not, all commands are returned.</returns>
     /// <exception cref="IOException">A file cannot be read.</exception>
     public static async Task<(IReadOnlyList<string[]> Commands, bool IsExact)> ReadAsync(
-        string directory, string name, Func<string[], bool> isMark, CancellationToken cancellationToken)
+        string directory,
+        string name,
+        Func<string[], bool> isMarker,
+        CancellationToken cancellationToken)
     {
-        var parts = (await File.ReadAllLinesAsync(Path.Combine(directory, $"{name}.manifest"), cancellationToken).ConfigureAwait(false))
-            // Example of a manifest line: file appendonly.aof.1.incr.aof seq 1 type i
-            .Select(line => line.Split(' ')).Where(f => f is ["file", _, "seq", _, "type", "i", ..])
-            .OrderBy(f => long.TryParse(f[3], CultureInfo.InvariantCulture, out var number) ? number
-                : throw new IOException($"'{name}.manifest' has an invalid line: {string.Join(' ', f)}"))
-            // Redis also rejects files outside the directory.
-            .Select(f => f[1] is not ("" or "." or "..") && f[1].AsSpan().IndexOfAny('/', '\\', '\0') < 0 ? Path.Combine(directory, f[1])
-                : throw new IOException($"'{name}.manifest' names a file outside its directory."));
+        var manifest = Path.Combine(directory, $"{name}.manifest");
+        var lines = await File.ReadAllLinesAsync(manifest, cancellationToken).ConfigureAwait(false);
         var commands = new List<string[]>();
         var isExact = false;
-        foreach (var part in parts)
+        foreach (var part in IncrementalFiles(manifest, lines))
         {
-            var file = new RespStream(
-                new FileStream(part, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, 4096, useAsync: true));
+            var stream = new FileStream(
+                Path.Combine(directory, part),
+                FileMode.Open,
+                FileAccess.Read,
+                FileShare.ReadWrite | FileShare.Delete,
+                bufferSize: 4096,
+                useAsync: true);
+            var file = new RespStream(stream);
             await using var fileScope = file.ConfigureAwait(false);
-            while (await NextAsync(file, cancellationToken).ConfigureAwait(false) is { } command)
+            while (await ReadCommandAsync(file, cancellationToken).ConfigureAwait(false) is { } command)
             {
-                if (isMark(command))
+                if (isMarker(command))
                 {
                     commands.Clear();
                     isExact = true;
@@ -48,16 +51,50 @@ internal static class AppendOnlyFile
                 }
             }
         }
+
         return (commands, isExact);
     }
 
-    private static async Task<string[]?> NextAsync(RespStream file, CancellationToken cancellationToken)
+    /// <summary>Returns the names of the files with the writes since the snapshot, oldest first.</summary>
+    private static IEnumerable<string> IncrementalFiles(string manifest, string[] lines)
+    {
+        var files = new List<(long Sequence, string Name)>();
+        foreach (var line in lines)
+        {
+            // Example: file appendonly.aof.1.incr.aof seq 1 type i
+            if (line.Split(' ') is not ["file", var name, "seq", var number, "type", "i", ..])
+            {
+                continue;
+            }
+
+            if (!long.TryParse(number, CultureInfo.InvariantCulture, out var sequence))
+            {
+                throw new IOException($"'{manifest}' has an invalid line: {line}");
+            }
+
+            // Redis also rejects files outside the directory.
+            if (name is "" or "." or ".." || name.AsSpan().ContainsAny('/', '\\', '\0'))
+            {
+                throw new IOException($"'{manifest}' names a file outside its directory.");
+            }
+
+            files.Add((sequence, name));
+        }
+
+        return files.OrderBy(file => file.Sequence).Select(file => file.Name);
+    }
+
+    private static async Task<string[]?> ReadCommandAsync(RespStream file, CancellationToken cancellationToken)
     {
         try
         {
-            return await file.ReadAsync(cancellationToken).ConfigureAwait(false) is object?[] command && command.All(part => part is string)
-                ? [.. command.Cast<string>()]
-                : throw new IOException("The append-only file has an entry that is not a command.");
+            var entry = await file.ReadAsync(cancellationToken).ConfigureAwait(false);
+            if (entry is not object?[] command || !command.All(part => part is string))
+            {
+                throw new IOException("The append-only file has an entry that is not a command.");
+            }
+
+            return [.. command.Cast<string>()];
         }
         catch (RedisServerException e)
         {

@@ -34,11 +34,19 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     private readonly ReplicationLag _lag = new();
     private readonly BackgroundWork _running;
     private RegionLease? _lease;
-    private NodeLink? _primary;
-    private NodeLink? _tidied;
-    private string? _lagOf;
+
+    // The primary for which the agent has checked the Sentinels and replicas.
+    private NodeLink? _configuredPrimary;
+
+    // The server whose settings the agent has restored after an interrupted switch.
+    private NodeLink? _restoredServer;
+
+    private string? _lagReplicationId;
+
+    // The time at which a server of the active region last responded.
     private long _lastSeen;
-    private string? _trouble;
+
+    private string? _lastProblem;
 
     /// <summary>Initializes a new instance of the <see cref="RegionAgent"/> class. The agent does nothing until it is started.</summary>
     /// <param name="options">The options, with both regions and the witnesses. Do not change the options later.</param>
@@ -79,6 +87,10 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     internal RegionOperator Operator => _operator;
 
+    private RegionWitnesses Witnesses => _operator.Witnesses;
+
+    private RegionPromotion Promotion => _operator.Promotion(_options.Name);
+
     private RegionServers Own => _operator.Servers(_options.Name);
 
     private RegionServers Other => _operator.Other(_options.Name);
@@ -93,7 +105,8 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// <summary>Stops the agent, so that another one can take over immediately. The region keeps its role.</summary>
     /// <inheritdoc/>
     public async Task StopAsync(CancellationToken cancellationToken)
-        => await _running.DisposeAsync().AsTask().WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        => await _running.DisposeAsync().AsTask().WaitAsync(cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Stops the agent and closes all connections.</summary>
     public async ValueTask DisposeAsync()
@@ -102,25 +115,34 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
         await _operator.DisposeAsync().ConfigureAwait(false);
     }
 
-    private Task RunAsync(CancellationToken stopping) => Loop.KeepRunningAsync(_options.Interval, _clock, async () =>
+    private Task RunAsync(CancellationToken stopping)
+        => Loop.KeepRunningAsync(
+            _options.Interval,
+            _clock,
+            () => TryManageAsync(stopping),
+            e => Report($"cannot manage the region: {e.Message}"),
+            stopping);
+
+    private async Task TryManageAsync(CancellationToken stopping)
     {
         // This lease is shorter than the region's lease. If this agent dies, another one can take over before the region's lease
         // expires.
-        var work = await _operator.Witnesses.TryWorkAsync(
-            $"region-agent:{_options.Name}", _options.LeaseTtl * 0.4, _options.LeaseTtl, stopping).ConfigureAwait(false);
-        if (work is not null)
+        var ttl = _options.LeaseTtl * 0.4;
+        var agentLease = await Witnesses.TryLockAsync($"region-agent:{_options.Name}", ttl, _options.LeaseTtl, stopping)
+            .ConfigureAwait(false);
+        if (agentLease is not null)
         {
-            await using var workScope = work.ConfigureAwait(false);
-            await WorkAsync(work, stopping).ConfigureAwait(false);
+            await using var leaseScope = agentLease.ConfigureAwait(false);
+            await ManageAsync(agentLease, stopping).ConfigureAwait(false);
         }
-    }, e => Report($"cannot manage the region: {e.Message}"), stopping);
+    }
 
-    private async Task WorkAsync(ILease work, CancellationToken stopping)
+    private async Task ManageAsync(ILease agentLease, CancellationToken stopping)
     {
         _logger.LogInformation("This agent now manages region {Region}.", _options.Name);
         IsWorking = true;
-        _primary = null;
-        _tidied = null;
+        _configuredPrimary = null;
+        _restoredServer = null;
         _lastSeen = _clock.GetTimestamp();
         try
         {
@@ -138,7 +160,7 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
                     Report(e.Message);
                 }
             }
-            while (work.IsHeld && await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false));
+            while (agentLease.IsHeld && await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false));
         }
         finally
         {
@@ -149,21 +171,21 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
 
     private async Task ReconcileAsync(CancellationToken cancellationToken)
     {
-        var (last, holder) = await _operator.Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var (last, holder) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (last is null)
         {
-            await BeginAsync(cancellationToken).ConfigureAwait(false);
+            await AcquireFirstLeaseAsync(cancellationToken).ConfigureAwait(false);
         }
         else if (last.Value.Region == _options.Name)
         {
             LagBytes = null;
-            await TendActiveAsync(last.Value, cancellationToken).ConfigureAwait(false);
+            await ReconcileActiveAsync(last.Value, cancellationToken).ConfigureAwait(false);
         }
         else
         {
             _lease = null;
-            _primary = null;
-            await TendStandbyAsync(last.Value, holder, cancellationToken).ConfigureAwait(false);
+            _configuredPrimary = null;
+            await ReconcileStandbyAsync(last.Value, holder, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -171,25 +193,29 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// Acquires the region's first lease if the witnesses do not know an active region. Normally, only the initial region does this. If the
     /// witnesses have lost their data, the servers show which region was last active, and only that region acquires the lease.
     /// </summary>
-    private async Task BeginAsync(CancellationToken cancellationToken)
+    private async Task AcquireFirstLeaseAsync(CancellationToken cancellationToken)
     {
         if (await Own.FindPrimaryAsync(cancellationToken).ConfigureAwait(false) is not { } primary)
         {
             return;
         }
-        var known = (await Own.LookAsync(cancellationToken).ConfigureAwait(false)).Concat(await Other.LookAsync(cancellationToken)
-            .ConfigureAwait(false)).Select(s => s.Last)
-            .MaxBy(l => l?.Epoch ?? 0);
-        if (known is null ? _options.Initial == _options.Name : known == primary.Last && known.Value.Region == _options.Name)
+
+        var ownServers = await Own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var otherServers = await Other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var newest = ownServers.Concat(otherServers).Select(s => s.Last).MaxBy(permit => permit?.Epoch ?? 0);
+
+        var isFirstStart = newest is null && _options.Initial == _options.Name;
+        var wasLastActive = newest == primary.Last && newest?.Region == _options.Name;
+        if (isFirstStart || wasLastActive)
         {
-            await TakeAsync(known?.Epoch ?? 0, cancellationToken).ConfigureAwait(false);
+            await AcquireAsync(newest?.Epoch ?? 0, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    private async Task TendActiveAsync(RegionPermit last, CancellationToken cancellationToken)
+    private async Task ReconcileActiveAsync(RegionPermit last, CancellationToken cancellationToken)
     {
-        var sentinels = Own.LookAtSentinelsAsync(cancellationToken);
-        var servers = await Own.LookAsync(cancellationToken).ConfigureAwait(false);
+        var readingSentinels = Own.ReadSentinelsAsync(cancellationToken);
+        var servers = await Own.ReadServersAsync(cancellationToken).ConfigureAwait(false);
         if (servers.Count > 0)
         {
             _lastSeen = _clock.GetTimestamp();
@@ -201,158 +227,196 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
             _lease = null;
             throw new RegionException("no server in the region responds, so its lease is not renewed");
         }
+
         if (await RenewAsync(last, cancellationToken).ConfigureAwait(false) is not { } lease)
         {
             return;
         }
-        var primary = RegionServers.PrimaryOf(servers, await sentinels.ConfigureAwait(false));
-        if (primary is null)
+
+        var sentinels = await readingSentinels.ConfigureAwait(false);
+        if (RegionServers.PrimaryOf(servers, sentinels) is not { } primary)
         {
-            _primary = null;
-            if (sentinels.Result.Count(s => s is { IsReached: true, Primary: null }) > Own.Sentinels.Count / 2 && servers.Count > 0)
+            _configuredPrimary = null;
+            if (sentinels.Count(s => s.IsIdle) > sentinels.Length / 2 && servers.Count > 0)
             {
                 // An earlier promotion stopped before its Sentinels monitored the primary. This call completes the promotion, because the
                 // Sentinels would never start a failover otherwise.
-                await _operator.Promotion(_options.Name).RunAsync(lease, activity: null, cancellationToken).ConfigureAwait(false);
+                await Promotion.RunAsync(lease, cancellationToken).ConfigureAwait(false);
             }
+
             return;
         }
-        if (await _permits.GrantAsync(primary.Link, new RegionPermit(lease.Region, lease.Epoch), lease.ValidUntil, cancellationToken)
-            .ConfigureAwait(false)
-            is { } newer)
+
+        var newer = await _permits.GrantAsync(primary.Link, lease.Permit, lease.ValidUntil, cancellationToken)
+            .ConfigureAwait(false);
+        if (newer is not null)
         {
-            throw new RegionException($"{primary.Link.Name} already has the write permit '{newer}', newer than epoch {lease.Epoch}");
+            throw new RegionException(
+                $"{primary.Link.Name} already has the write permit '{newer}', newer than epoch {lease.Epoch}");
         }
-        if (primary.HandOver is { } handOver && handOver.Epoch == lease.Epoch)
+
+        if (primary.HandOver?.Epoch == lease.Epoch)
         {
             // During a planned switch, the Sentinels must not monitor the primary.
-            _tidied = null;
+            _restoredServer = null;
             return;
         }
-        await TidyAsync(primary.Link, cancellationToken).ConfigureAwait(false);
-        if (!ReferenceEquals(_primary, primary.Link) || sentinels.Result.Any(s => s is { IsReached: true, Primary: null }))
+
+        await RestoreSettingsAsync(primary.Link, cancellationToken).ConfigureAwait(false);
+        await ConfigureFailoverAsync(primary.Link, servers, sentinels, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Makes sure that the Sentinels monitor the primary, and can promote the other servers.</summary>
+    private async Task ConfigureFailoverAsync(
+        NodeLink primary,
+        IReadOnlyList<ServerState> servers,
+        SentinelState[] sentinels,
+        CancellationToken cancellationToken)
+    {
+        var hasIdleSentinel = sentinels.Any(s => s.IsIdle);
+        if (primary == _configuredPrimary && !hasIdleSentinel)
         {
-            if (_primary is null || sentinels.Result.All(s => s.Primary is null))
-            {
-                // At its first check, the agent completes a promotion that an earlier agent may have left unfinished.
-                await FinishAsync(primary, servers, sentinels.Result, cancellationToken).ConfigureAwait(false);
-            }
-            else
-            {
-                await _operator.Promotion(_options.Name).MonitorAsync(primary.Link, cancellationToken).ConfigureAwait(false);
-            }
-            _primary = primary.Link;
+            return;
         }
+
+        if (_configuredPrimary is not null && sentinels.Any(s => s.Primary is not null))
+        {
+            await Promotion.MonitorAsync(primary, cancellationToken).ConfigureAwait(false);
+        }
+        else if (!await CanFailOverAsync(primary, servers, cancellationToken).ConfigureAwait(false) || hasIdleSentinel)
+        {
+            // At its first check, the agent completes a promotion that an earlier agent has left unfinished.
+            await Promotion.FinishAsync(primary, activity: null, cancellationToken).ConfigureAwait(false);
+        }
+
+        _configuredPrimary = primary;
     }
 
     /// <summary>Cleans up after an interrupted switch, once for each server.</summary>
-    private async Task TidyAsync(NodeLink server, CancellationToken cancellationToken)
+    private async Task RestoreSettingsAsync(NodeLink server, CancellationToken cancellationToken)
     {
-        if (!ReferenceEquals(_tidied, server) && await RegionSwitch.TidyAsync(server, cancellationToken).ConfigureAwait(false))
+        if (server != _restoredServer
+            && await RegionSwitch.TryRestoreSettingsAsync(server, cancellationToken).ConfigureAwait(false))
         {
-            _tidied = server;
+            _restoredServer = server;
         }
     }
 
-    /// <summary>Completes a promotion that an earlier agent did not finish.</summary>
-    private async Task FinishAsync(ServerState primary, IReadOnlyList<ServerState> servers, SentinelState[] sentinels,
+    /// <summary>Returns true if all replicas replicate from the primary, and all servers may be promoted.</summary>
+    private static async Task<bool> CanFailOverAsync(
+        NodeLink primary,
+        IReadOnlyList<ServerState> servers,
         CancellationToken cancellationToken)
     {
-        var priorities = await Task.WhenAll(servers.Select(s => s.Link.TryAsync(cancellationToken, ["CONFIG", "GET", "replica-priority"])))
-            .ConfigureAwait(false);
-        var isPromotable = priorities.All(p => p?[0] is object?[] and [_, string priority] && priority != "0");
-        var isFollowed = servers.All(s => s.IsPrimary || primary.Link.Node.Equals(s.Primary));
-        if (!isPromotable || !isFollowed || sentinels.Any(s => s is { IsReached: true, Primary: null }))
-        {
-            await _operator.Promotion(_options.Name).FinishAsync(primary.Link, activity: null, cancellationToken).ConfigureAwait(false);
-        }
+        var queries = servers.Select(s => s.Link.TryAsync(cancellationToken, ["CONFIG", "GET", "replica-priority"]));
+        var priorities = await Task.WhenAll(queries).ConfigureAwait(false);
+        return priorities.All(reply => reply is [object?[] and [_, string and not "0"]])
+            && servers.All(s => s.IsPrimary || primary.Node.Equals(s.Primary));
     }
 
     private async Task<RegionLease?> RenewAsync(RegionPermit last, CancellationToken cancellationToken)
     {
-        if (_lease is { } held && held.Epoch == last.Epoch
+        if (_lease is { } held
+            && held.Epoch == last.Epoch
             && _clock.GetElapsedTime(_clock.GetTimestamp(), held.ValidUntil) > _options.LeaseTtl * 0.8)
         {
             return held;
         }
+
         try
         {
-            return _lease = await _operator.Witnesses.RenewAsync(last.Region, last.Epoch, cancellationToken).ConfigureAwait(false)
-                ?? await TakeAsync(last.Epoch, cancellationToken).ConfigureAwait(false);
+            var renewed = await Witnesses.RenewAsync(last.Region, last.Epoch, cancellationToken).ConfigureAwait(false);
+            _lease = renewed ?? await AcquireAsync(last.Epoch, cancellationToken).ConfigureAwait(false);
+            return _lease;
         }
         catch (NoQuorumException e)
         {
             // The region may use its current lease until it expires.
             Report(e.Message);
-            return _lease is { } left && left.ValidUntil > _clock.GetTimestamp() ? left : null;
+            return IsActive ? _lease : null;
         }
     }
 
     /// <summary>
     /// Acquires a new lease after the last one has expired. Returns null if the other region holds the lease or was promoted.
     /// </summary>
-    private async Task<RegionLease?> TakeAsync(long above, CancellationToken cancellationToken)
+    private async Task<RegionLease?> AcquireAsync(long above, CancellationToken cancellationToken)
     {
-        if (await _operator.Witnesses.AcquireAsync(_options.Name, above, cancellationToken).ConfigureAwait(false) is not { } lease)
+        if (await Witnesses.AcquireAsync(_options.Name, above, cancellationToken).ConfigureAwait(false) is not { } lease)
         {
             return null;
         }
+
         // The other region may have been promoted and lost its lease again since the last check, so ask the witnesses once more.
-        var (last, _) = await _operator.Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+        var (last, _) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
         if (last is { } permit && permit.Region != _options.Name)
         {
-            await _operator.Witnesses.ReleaseAsync(lease).ConfigureAwait(false);
+            await Witnesses.ReleaseAsync(lease).ConfigureAwait(false);
             return null;
         }
-        await _operator.Witnesses.WriteAsync(new RegionPermit(lease.Region, lease.Epoch), cancellationToken).ConfigureAwait(false);
+
+        await Witnesses.WriteAsync(lease.Permit, cancellationToken).ConfigureAwait(false);
         _logger.LogInformation("Region {Region} has acquired the lease, epoch {Epoch}.", lease.Region, lease.Epoch);
-        return _lease = lease;
+        _lease = lease;
+        return lease;
     }
 
-    private async Task TendStandbyAsync(RegionPermit active, string? holder, CancellationToken cancellationToken)
+    private async Task ReconcileStandbyAsync(RegionPermit active, string? holder, CancellationToken cancellationToken)
     {
-        var seen = _clock.GetTimestamp();
-        var at = Stopwatch.GetTimestamp();
+        var started = _clock.GetTimestamp();
+        var measuredAt = Stopwatch.GetTimestamp();
         var primary = await Other.FindPrimaryAsync(cancellationToken).ConfigureAwait(false);
         if (primary is not null)
         {
-            _lastSeen = seen;
+            _lastSeen = started;
         }
-        var head = await _standby.ReconcileAsync(primary, active.Epoch,
-            async () => (await _operator.Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false)).Last == active, cancellationToken)
-                .ConfigureAwait(false);
+
+        var head = await _standby.ReconcileAsync(primary, active.Epoch, IsStillStandbyAsync, cancellationToken)
+            .ConfigureAwait(false);
         if (head is null)
         {
             throw new RegionException("no server in the region responds");
         }
-        await TidyAsync(head.Link, cancellationToken).ConfigureAwait(false);
-        if (head is { IsPrimary: true, IsEmpty: false } && (head.Last?.Epoch ?? 0) < active.Epoch)
+
+        await RestoreSettingsAsync(head.Link, cancellationToken).ConfigureAwait(false);
+        if (head is { IsPrimary: true, IsEmpty: false } && head.Epoch < active.Epoch)
         {
             await AnnounceAsync(head.Link, active, cancellationToken).ConfigureAwait(false);
         }
+
+        RecordLag(measuredAt, primary, head);
+        if (_options.PromoteAutomatically && primary is null && holder is null)
+        {
+            await PromoteIfLostAsync(head, active, cancellationToken).ConfigureAwait(false);
+        }
+
+        async Task<bool> IsStillStandbyAsync()
+        {
+            var (last, _) = await Witnesses.ReadAsync(cancellationToken).ConfigureAwait(false);
+            return last == active;
+        }
+    }
+
+    private void RecordLag(long measuredAt, ServerState? primary, ServerState head)
+    {
+        var tag = RegionMetrics.Of(_options.Name);
         if (primary is not null && head.Info.Id == primary.Info.Id)
         {
-            if (_lagOf != primary.Info.Id)
+            if (_lagReplicationId != primary.Info.Id)
             {
                 _lag.Reset();
-                _lagOf = primary.Info.Id;
+                _lagReplicationId = primary.Info.Id;
             }
-            _lag.Saw(at, primary.Info.Offset, head.Info.Offset);
+
+            _lag.Record(measuredAt, primary.Info.Offset, head.Info.Offset);
             LagBytes = _lag.Bytes;
-            RegionMetrics.LagBytes.Record(_lag.Bytes, RegionMetrics.Of(_options.Name));
+            RegionMetrics.LagBytes.Record(_lag.Bytes, tag);
         }
+
         LagBytes ??= 0;
-        if (_lag.Time is { } behind)
+        if (_lag.Time is { } lag)
         {
-            RegionMetrics.Lag.Record(behind.TotalSeconds, RegionMetrics.Of(_options.Name));
-        }
-        if (_options.PromoteAutomatically && primary is null && holder is null
-            && _clock.GetElapsedTime(_lastSeen) >= _options.PromoteAfter && MayPromote(head, active))
-        {
-            _logger.LogWarning("Region {Active} is lost: its lease has expired, and it did not respond for {Elapsed:0.0} s.", active.Region,
-                _clock.GetElapsedTime(_lastSeen).TotalSeconds);
-            var result = await _operator.PromoteAsync(_options.Name, acceptLoss: false, cancellationToken).ConfigureAwait(false);
-            _logger.LogWarning("Region {Region} is now active, epoch {Epoch}.", result.Region, result.Epoch);
+            RegionMetrics.Lag.Record(lag.TotalSeconds, tag);
         }
     }
 
@@ -362,38 +426,54 @@ internal sealed class RegionAgent : IHostedService, IAsyncDisposable
     /// </summary>
     private static async Task AnnounceAsync(NodeLink former, RegionPermit active, CancellationToken cancellationToken)
     {
-        if (await former.TryAsync(cancellationToken, ["GET", RegionPermit.ActiveKey]).ConfigureAwait(false) is [var known]
-            && known as string != active.ToString())
+        var stored = await former.TryAsync(cancellationToken, ["GET", RegionPermit.ActiveKey]).ConfigureAwait(false);
+        if (stored is not null && stored[0] as string != active.ToString())
         {
             // The command fails harmlessly if the server has become a replica, or if a failback has stopped its writes.
-            await former.TryAsync(cancellationToken, ["SET", RegionPermit.ActiveKey, active.ToString()]).ConfigureAwait(false);
+            await former.TryAsync(cancellationToken, ["SET", RegionPermit.ActiveKey, active]).ConfigureAwait(false);
         }
     }
 
     /// <summary>
-    /// Returns false if the standby was disconnected for too long before the active region was lost. An operator must then decide whether
-    /// to accept the lost writes.
+    /// Promotes the standby if the active region has not responded for long enough. If the standby was disconnected for too long
+    /// before that, an operator must decide whether to accept the lost writes.
     /// </summary>
-    private bool MayPromote(ServerState head, RegionPermit active)
+    private async Task PromoteIfLostAsync(ServerState head, RegionPermit active, CancellationToken cancellationToken)
     {
-        var may = RegionOperator.HasDataOf(head, active) && head.Info.SilentFor is { } silent
-            && silent <= _options.MaxSilence + _options.LeaseTtl + _options.PromoteAfter;
-        if (!may)
+        var unavailableFor = _clock.GetElapsedTime(_lastSeen);
+        if (unavailableFor < _options.PromoteAfter)
         {
-            Report($"the active region is lost, but {head.Link.Name} was not in sync with it. An operator must promote this region");
+            return;
         }
-        return may;
+
+        var maxSilence = _options.MaxSilence + _options.LeaseTtl + _options.PromoteAfter;
+        var wasInSync = head.HasDataOf(active) && head.Info.SilentFor <= maxSilence;
+        if (!wasInSync)
+        {
+            Report($"the active region is lost, but {head.Link.Name} was not in sync with it. "
+                + "An operator must promote this region");
+            return;
+        }
+
+        _logger.LogWarning(
+            "Region {Active} is lost: its lease has expired, and it did not respond for {Elapsed:0.0} s.",
+            active.Region,
+            unavailableFor.TotalSeconds);
+        var result = await _operator.PromoteAsync(_options.Name, acceptLoss: false, cancellationToken)
+            .ConfigureAwait(false);
+        _logger.LogWarning("Region {Region} is now active, epoch {Epoch}.", result.Region, result.Epoch);
     }
 
     /// <summary>Logs a new problem once, instead of at every check.</summary>
-    private void Report(string? trouble)
+    private void Report(string? problem)
     {
         // Ignores digits, because the numbers in a message can change while the problem stays the same.
-        var kind = trouble is null ? null : string.Concat(trouble.Where(c => !char.IsAsciiDigit(c)));
-        if (kind is not null && kind != _trouble)
+        var kind = problem is null ? null : string.Concat(problem.Where(c => !char.IsAsciiDigit(c)));
+        if (kind is not null && kind != _lastProblem)
         {
-            _logger.LogWarning("The agent for region {Region} reports a problem: {Trouble}", _options.Name, trouble);
+            _logger.LogWarning("The agent for region {Region} reports a problem: {Problem}", _options.Name, problem);
         }
-        _trouble = kind;
+
+        _lastProblem = kind;
     }
 }

@@ -8,7 +8,9 @@ namespace AspireRedis.Regions;
 /// </summary>
 internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions options) : IHealthCheck
 {
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
     {
         var data = new Dictionary<string, object>
         {
@@ -20,13 +22,24 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
         {
             data["lagBytes"] = bytes.ToString(CultureInfo.InvariantCulture);
         }
+
         if (agent.Lag is { } lag)
         {
             data["lagSeconds"] = lag.TotalSeconds.ToString("0.000", CultureInfo.InvariantCulture);
         }
-        return Task.FromResult(agent.Attention is { } attention ? HealthCheckResult.Degraded(attention, data: data)
-            : HealthCheckResult.Healthy(
-                !agent.IsWorking ? $"This agent is waiting: another one manages {options.Name}, or the witnesses are unavailable."
-                : agent.IsActive ? $"{options.Name} is active." : $"{options.Name} is a standby.", data));
+
+        if (agent.Attention is { } problem)
+        {
+            return Task.FromResult(HealthCheckResult.Degraded(problem, data: data));
+        }
+
+        var description = agent.IsActive ? $"{options.Name} is active." : $"{options.Name} is a standby.";
+        if (!agent.IsWorking)
+        {
+            description =
+                $"This agent is waiting: another one manages {options.Name}, or the witnesses are unavailable.";
+        }
+
+        return Task.FromResult(HealthCheckResult.Healthy(description, data));
     }
 }

@@ -20,8 +20,16 @@ namespace AspireRedis.Regions;
 /// <param name="Size">The size of the snapshot in bytes.</param>
 /// <param name="Sha256">The SHA-256 checksum of the snapshot, in hexadecimal.</param>
 internal sealed record RegionBackup(
-    string Region, string? ActiveRegion, long Epoch, string Server, string RedisVersion, string ReplicationId, long Offset,
-    DateTimeOffset TakenAt, long Size, string Sha256)
+    string Region,
+    string? ActiveRegion,
+    long Epoch,
+    string Server,
+    string RedisVersion,
+    string ReplicationId,
+    long Offset,
+    DateTimeOffset TakenAt,
+    long Size,
+    string Sha256)
 {
     /// <summary>The name of the snapshot file.</summary>
     public const string DataFile = "dump.rdb";
@@ -47,20 +55,28 @@ internal sealed record RegionBackup(
             {
                 throw new RegionException($"There is no backup in '{directory}': it has no {DescriptionFile}.");
             }
-            var text = File.OpenRead(description);
-            await using var textScope = text.ConfigureAwait(false);
-            var backup = await JsonSerializer.DeserializeAsync(text, RegionBackupJson.Default.RegionBackup, cancellationToken)
-                .ConfigureAwait(false)
+
+            var json = await File.ReadAllTextAsync(description, cancellationToken).ConfigureAwait(false);
+            var backup = JsonSerializer.Deserialize(json, RegionBackupJson.Default.RegionBackup)
                 ?? throw new RegionException($"{description} is empty.");
+
             var file = File.OpenRead(data);
             await using var fileScope = file.ConfigureAwait(false);
             if (file.Length != backup.Size)
             {
-                throw new RegionException($"{data} is incomplete: it has {file.Length} bytes instead of {backup.Size}.");
+                throw new RegionException(
+                    $"{data} is incomplete: it has {file.Length} bytes instead of {backup.Size}.");
             }
-            var checksum = Convert.ToHexStringLower(await SHA256.HashDataAsync(file, cancellationToken).ConfigureAwait(false));
-            return checksum.Equals(backup.Sha256, StringComparison.OrdinalIgnoreCase) ? backup
-                : throw new RegionException($"{data} was changed: its checksum is {checksum} instead of {backup.Sha256}.");
+
+            var hash = await SHA256.HashDataAsync(file, cancellationToken).ConfigureAwait(false);
+            var checksum = Convert.ToHexStringLower(hash);
+            if (!checksum.Equals(backup.Sha256, StringComparison.OrdinalIgnoreCase))
+            {
+                throw new RegionException(
+                    $"{data} was changed: its checksum is {checksum} instead of {backup.Sha256}.");
+            }
+
+            return backup;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or JsonException)
         {
@@ -70,20 +86,27 @@ internal sealed record RegionBackup(
 
     internal async Task WriteAsync(string path, CancellationToken cancellationToken)
     {
-        var file = new FileStream(path, OwnersOnly(FileMode.CreateNew));
+        var file = new FileStream(path, NewPrivateFile());
         await using var fileScope = file.ConfigureAwait(false);
-        await JsonSerializer.SerializeAsync(file, this, RegionBackupJson.Default.RegionBackup, cancellationToken).ConfigureAwait(false);
+        await JsonSerializer.SerializeAsync(file, this, RegionBackupJson.Default.RegionBackup, cancellationToken)
+            .ConfigureAwait(false);
         file.Flush(flushToDisk: true);
     }
 
     /// <summary>Returns options for a file that only its owner can read, because backups contain customer data.</summary>
-    internal static FileStreamOptions OwnersOnly(FileMode mode)
+    internal static FileStreamOptions NewPrivateFile()
     {
-        var options = new FileStreamOptions { Mode = mode, Access = FileAccess.Write, Options = FileOptions.Asynchronous };
+        var options = new FileStreamOptions
+        {
+            Mode = FileMode.CreateNew,
+            Access = FileAccess.Write,
+            Options = FileOptions.Asynchronous,
+        };
         if (!OperatingSystem.IsWindows())
         {
             options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         }
+
         return options;
     }
 }

@@ -36,14 +36,21 @@ public static class RegionConfiguration
         ArgumentNullException.ThrowIfNull(configuration);
         var section = configuration.GetSection(Section);
         section.Bind(options);
-        foreach (var (definition, read) in options.Regions.Zip(section.GetSection(nameof(RegionOptions.Regions)).GetChildren()))
+        var regionSections = section.GetSection(nameof(RegionOptions.Regions)).GetChildren();
+        foreach (var (region, settings) in options.Regions.Zip(regionSections))
         {
-            definition.Parsed = connection => RedisConnectionString.FollowCredentials(
-                configuration, () => read[nameof(RegionDefinition.ConnectionString)], connection);
-            foreach (var entry in (read["Link"] ?? "").Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
+            region.Parsed = connection => RedisConnectionString.FollowCredentials(
+                configuration,
+                () => settings[nameof(RegionDefinition.ConnectionString)],
+                connection);
+            foreach (var entry in RegionDefinition.SplitList(settings["Link"] ?? ""))
             {
-                definition.Links[entry.Split('=')[0]] = entry.Split('=') is [_, { Length: > 0 } link] ? link
-                    : throw new FormatException($"The link '{entry}' of region '{definition.Name}' is not NODE=LINK.");
+                if (entry.Split('=') is not [var node, { Length: > 0 } link])
+                {
+                    throw new FormatException($"The link '{entry}' of region '{region.Name}' is not NODE=LINK.");
+                }
+
+                region.Links[node] = link;
             }
         }
     }
@@ -65,6 +72,7 @@ public static class RegionConfiguration
             builder.Services.AddRedisRegion(options => options.Bind(builder.Configuration));
             builder.Services.AddHealthChecks().AddCheck<RegionHealthCheck>("region", tags: ["ready"]);
         }
+
         return builder;
     }
 
@@ -83,12 +91,17 @@ public static class RegionConfiguration
         ArgumentNullException.ThrowIfNull(builder);
         if (!builder.Configuration.HasRegion())
         {
-            throw new InvalidOperationException($"No region is configured: set {Section}:Name, both regions and the witnesses.");
+            throw new InvalidOperationException(
+                $"No region is configured: set {Section}:Name, both regions and the witnesses.");
         }
-        builder.Services.AddRedisRegion(options => options.Bind(builder.Configuration)).AddRedisRegionAgent();
-        builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
-        builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
-        builder.Services.AddHealthChecks().AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);
+
+        builder.Services
+            .AddRedisRegion(options => options.Bind(builder.Configuration))
+            .AddRedisRegionAgent()
+            .ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name))
+            .ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name))
+            .AddHealthChecks()
+            .AddCheck<RegionAgentHealthCheck>("region-agent", HealthStatus.Degraded, ["ready"]);
         return builder;
     }
 }

@@ -35,7 +35,8 @@ public sealed class RegionDefinition
     /// Gets the addresses at which the other region reaches this region's servers and Sentinels, if it cannot use their own addresses.
     /// Example: <c>10.0.0.1:6379</c> to <c>link.example:7001</c>. Replication between the regions also uses these addresses. Default empty.
     /// </summary>
-    public IDictionary<string, string> Links { get; } = new Dictionary<string, string>(StringComparer.OrdinalIgnoreCase);
+    public IDictionary<string, string> Links { get; } =
+        new Dictionary<string, string>(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>
     /// Gets or sets the addresses at which this process reaches the nodes, if it runs outside their network:
@@ -45,9 +46,8 @@ public sealed class RegionDefinition
     public string EndpointMap { get; set; } = "";
 
     /// <summary>
-    /// Gets or sets the user for replication from this region to the other one. Null, the default, means the user in <see
-    /// cref="ConnectionString"/>,
-    /// if any.
+    /// Gets or sets the user for replication from this region to the other one. Null, the default, means the user in
+    /// <see cref="ConnectionString"/>, if any.
     /// </summary>
     public string? ReplicationUser { get; set; }
 
@@ -74,29 +74,68 @@ public sealed class RegionDefinition
 
     internal string? AuthUser => ReplicationUser ?? (string.IsNullOrEmpty(Connection.User) ? null : Connection.User);
 
-    internal string? AuthPassword => ReplicationPassword ?? (string.IsNullOrEmpty(Connection.Password) ? null : Connection.Password);
+    internal string? AuthPassword
+        => ReplicationPassword ?? (string.IsNullOrEmpty(Connection.Password) ? null : Connection.Password);
 
     /// <summary>Returns the address at which the other region reaches a node in this region.</summary>
     internal EndPoint FromOutside(EndPoint node)
-        => Links.TryGetValue(EndPointCollection.ToString(node), out var link) && EndPointCollection.TryParse(link) is { } reached ? reached
-            : node;
+    {
+        if (Links.TryGetValue(EndPointCollection.ToString(node), out var link))
+        {
+            return EndPointCollection.TryParse(link) ?? node;
+        }
 
-    /// <summary>Returns the address at which this process reaches a node in this region.</summary>
+        return node;
+    }
+
+    /// <summary>Returns a client for a node in this region.</summary>
     /// <param name="node">The node's own address.</param>
     /// <param name="fromOutside">Whether this process runs in the other region.</param>
-    internal EndPoint ReachedAt(EndPoint node, bool fromOutside)
+    /// <param name="timeout">The maximum time to wait for a response.</param>
+    internal NodeLink LinkTo(EndPoint node, bool fromOutside, TimeSpan timeout)
     {
         var address = fromOutside ? FromOutside(node) : node;
-        return _map?.Of(address) ?? address;
+        return new NodeLink(node, _map?.Of(address) ?? address, Connection, timeout);
     }
 
     /// <summary>Returns true if a server in this region has the address, either as its own or in <see cref="Links"/>.</summary>
     internal bool HasServer(EndPoint node) => ServerNodes.Any(s => s.Equals(node) || FromOutside(s).Equals(node));
 
+    internal static string[] SplitList(string list)
+        => list.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+
     internal void Validate()
     {
-        Require(Name.Length is > 0 and <= 64 && Name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'), nameof(Name),
+        Require(
+            Name.Length is > 0 and <= 64 && Name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.'),
+            nameof(Name),
             "must consist of 1 to 64 letters, digits, '-', '_' and '.'");
+
+        Connection = ParseConnectionString();
+        Parsed?.Invoke(Connection);
+        SentinelNodes = [.. Connection.EndPoints];
+        ServerNodes = [.. SplitList(Servers).Select(ParseAddress)];
+        Require(ServerNodes.Count > 0, nameof(Servers), "must name the servers of the region");
+
+        foreach (var (node, link) in Links)
+        {
+            ParseAddress(node);
+            ParseAddress(link);
+        }
+
+        try
+        {
+            _map = Coordination.Connection.EndpointMap.Parse(EndpointMap);
+        }
+        catch (FormatException e)
+        {
+            throw new ArgumentException(
+                $"RegionDefinition.EndpointMap of '{Name}': {e.Message}", nameof(EndpointMap), e);
+        }
+    }
+
+    private ConfigurationOptions ParseConnectionString()
+    {
         ConfigurationOptions connection;
         try
         {
@@ -105,41 +144,35 @@ public sealed class RegionDefinition
         catch (ArgumentException e)
         {
             // The message must not contain the connection string, which may include a password.
-            throw new ArgumentException($"{nameof(RegionDefinition)}.{nameof(ConnectionString)} of '{Name}' cannot be read.", e);
+            throw new ArgumentException($"RegionDefinition.ConnectionString of '{Name}' cannot be read.", e);
         }
-        Require(!string.IsNullOrEmpty(connection.ServiceName), nameof(ConnectionString),
-            "must name Sentinels and a serviceName: regions are for Sentinel deployments, not for single servers or a Redis Cluster");
+
+        Require(
+            !string.IsNullOrEmpty(connection.ServiceName),
+            nameof(ConnectionString),
+            "must name Sentinels and a serviceName: "
+            + "regions are for Sentinel deployments, not for single servers or a Redis Cluster");
         Require(connection.EndPoints.Count > 0, nameof(ConnectionString), "must name Sentinels");
         RedisConnectionDefaults.Apply(connection);
-        Connection = connection;
-        Parsed?.Invoke(connection);
-        SentinelNodes = [.. connection.EndPoints];
-        ServerNodes = [.. Servers.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Select(Parse)];
-        Require(ServerNodes.Count > 0, nameof(Servers), "must name the servers of the region");
-        foreach (var (node, link) in Links)
-        {
-            Parse(node);
-            Parse(link);
-        }
-        try
-        {
-            _map = Coordination.Connection.EndpointMap.Parse(EndpointMap);
-        }
-        catch (FormatException e)
-        {
-            throw new ArgumentException($"{nameof(RegionDefinition)}.{nameof(EndpointMap)} of '{Name}': {e.Message}", nameof(EndpointMap), e);
-        }
+        return connection;
     }
 
-    private EndPoint Parse(string address)
-        => EndPointCollection.TryParse(address) is { } node and (IPEndPoint { Port: > 0 } or DnsEndPoint { Port: > 0 }) ? node
-            : throw new ArgumentException($"{nameof(RegionDefinition)} '{Name}': '{address}' is not a valid address. Use host:port.");
+    private EndPoint ParseAddress(string address)
+    {
+        var node = EndPointCollection.TryParse(address);
+        if (node is IPEndPoint { Port: > 0 } or DnsEndPoint { Port: > 0 })
+        {
+            return node;
+        }
 
-    private void Require(bool condition, string option, string complaint)
+        throw new ArgumentException($"RegionDefinition '{Name}': '{address}' is not a valid address. Use host:port.");
+    }
+
+    private void Require(bool condition, string option, string requirement)
     {
         if (!condition)
         {
-            throw new ArgumentException($"{nameof(RegionDefinition)}.{option} of '{Name}' {complaint}.", option);
+            throw new ArgumentException($"{nameof(RegionDefinition)}.{option} of '{Name}' {requirement}.", option);
         }
     }
 }

@@ -7,8 +7,11 @@ public sealed class RegionException : Exception
     /// <param name="message">The reason.</param>
     /// <param name="isChanged">The value of <see cref="IsChanged"/>.</param>
     /// <param name="innerException">The cause; null if the operation was rejected.</param>
-    public RegionException(string message, bool isChanged = false, Exception? innerException = null) : base(message, innerException)
-        => IsChanged = isChanged;
+    public RegionException(string message, bool isChanged = false, Exception? innerException = null)
+        : base(message, innerException)
+    {
+        IsChanged = isChanged;
+    }
 
     /// <summary>
     /// Gets a value indicating whether the operation had already changed a region when it failed. The agents then complete a switch or

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Net;
 using System.Text;
 using AspireRedis.Coordination;
@@ -16,7 +17,8 @@ internal sealed class RegionGuard : IWriteGuard
     private const string HandOverDirective = "--@unless-region-is-handed-over\n";
     private const string OtherRegionDirective = "--@free-lease-of-other-region\n";
 
-    private static readonly string s_handOverCheck = RedisScript.Read(typeof(RegionGuard), "refuse-while-handed-over");
+    private static readonly string s_handOverCheck =
+        RedisScript.Read(typeof(RegionGuard), "refuse-while-handed-over");
 
     private readonly RegionMonitor _monitor;
     private readonly string _check;
@@ -31,7 +33,7 @@ internal sealed class RegionGuard : IWriteGuard
             .Replace("@REGION@", OwnerTag, StringComparison.Ordinal);
         _check = RedisScript.Read(typeof(RegionGuard), "check-permit")
             .Replace("@REGION@", region, StringComparison.Ordinal)
-            .Replace("@LENGTH@", (region.Length + 1).ToString(System.Globalization.CultureInfo.InvariantCulture), StringComparison.Ordinal);
+            .Replace("@LENGTH@", (region.Length + 1).ToString(CultureInfo.InvariantCulture), StringComparison.Ordinal);
     }
 
     public event Action<bool, EndPoint?> Switched
@@ -48,8 +50,12 @@ internal sealed class RegionGuard : IWriteGuard
 
     // The permit check comes first. Scripts that grant a lease also have two directives, which are replaced with further checks.
     public string AddCheck(string script)
-        => RedisScript.Prepend(_check, script.Replace(HandOverDirective, s_handOverCheck, StringComparison.Ordinal)
-            .Replace(OtherRegionDirective, _freeLeaseOfOther, StringComparison.Ordinal));
+    {
+        var expanded = script
+            .Replace(HandOverDirective, s_handOverCheck, StringComparison.Ordinal)
+            .Replace(OtherRegionDirective, _freeLeaseOfOther, StringComparison.Ordinal);
+        return RedisScript.Prepend(_check, expanded);
+    }
 
     public bool IsHandingOver(RedisServerException exception) => exception.HasCode("HANDOVER");
 
@@ -58,11 +64,17 @@ internal sealed class RegionGuard : IWriteGuard
 
     // Completes synchronously if the region is active, or if its state is only a few milliseconds old.
     public ValueTask<long> EnterAsync(CancellationToken cancellationToken)
-        => _monitor.Current is { IsReached: true, IsActive: true } state ? new ValueTask<long>(Enter(state))
-            : LookAndEnterAsync(cancellationToken);
+    {
+        if (_monitor.Current is { IsReached: true, IsActive: true } state)
+        {
+            return new ValueTask<long>(state.Epoch);
+        }
+
+        return RefreshAndEnterAsync(cancellationToken);
+    }
 
     public ValueTask ConfirmAsync(long epoch, CancellationToken cancellationToken)
-        => IsConfirmed(epoch) ? default : new ValueTask(LookAndConfirmAsync(epoch, cancellationToken));
+        => IsConfirmed(epoch) ? default : new ValueTask(RefreshAndConfirmAsync(epoch, cancellationToken));
 
     public RegionNotActiveException? Translate(Exception exception)
     {
@@ -70,43 +82,55 @@ internal sealed class RegionGuard : IWriteGuard
         {
             return null;
         }
-        var said = RegionPermit.Parse(exception.Message[RegionNotActiveException.ErrorCode.Length..].Trim());
+
+        var reported = RegionPermit.Parse(exception.Message[RegionNotActiveException.ErrorCode.Length..].Trim());
+        var known = _monitor.Current;
+        var knownEpoch = known?.Epoch ?? 0;
+
         // A server that was unavailable may report an outdated epoch.
-        return said is { } active && active.Epoch >= (_monitor.Current?.Epoch ?? 0) ? Refuse(active.Region, active.Epoch, exception)
-            : Refuse(_monitor.Current?.ActiveRegion, _monitor.Current?.Epoch ?? 0, exception);
+        if (reported is { } active && active.Epoch >= knownEpoch)
+        {
+            return Reject(active.Region, active.Epoch, exception);
+        }
+
+        return Reject(known?.ActiveRegion, knownEpoch, exception);
     }
 
-    public Task WaitUntilActiveAsync(CancellationToken cancellationToken) => _monitor.WaitUntilActiveAsync(cancellationToken);
+    public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
+        => _monitor.WaitUntilActiveAsync(cancellationToken);
 
     private bool IsConfirmed(long epoch)
-        => _monitor.Current is { IsActive: true } state && state.Epoch == epoch && Stopwatch.GetTimestamp() < state.ActiveUntil;
+        => _monitor.Current is { IsActive: true } state
+            && state.Epoch == epoch
+            && Stopwatch.GetTimestamp() < state.ActiveUntil;
 
-    private async Task LookAndConfirmAsync(long epoch, CancellationToken cancellationToken)
+    private async Task RefreshAndConfirmAsync(long epoch, CancellationToken cancellationToken)
     {
-        await _monitor.LookAsync(cancellationToken).ConfigureAwait(false);
+        var state = await _monitor.RefreshAsync(cancellationToken).ConfigureAwait(false);
         if (!IsConfirmed(epoch))
         {
-            RegionMetrics.Rejected.Add(1, RegionMetrics.Of(Region));
-            throw new RedisOutcomeUnknownException(new RegionNotActiveException(Region, _monitor.Current?.ActiveRegion,
-                _monitor.Current?.Epoch ?? 0));
+            throw new RedisOutcomeUnknownException(Reject(state.ActiveRegion, state.Epoch));
         }
     }
 
-    private async ValueTask<long> LookAndEnterAsync(CancellationToken cancellationToken)
+    private async ValueTask<long> RefreshAndEnterAsync(CancellationToken cancellationToken)
     {
+        var state = _monitor.Current is { IsReached: true }
+            ? (await _monitor.CurrentForWriteAsync(cancellationToken).ConfigureAwait(false))!
+            : await _monitor.RefreshAsync(cancellationToken).ConfigureAwait(false);
+
         // If no server responds, a failover may be in progress. The command can continue, because the server checks the permit again.
-        return Enter(_monitor.Current is { IsReached: true } ? (await _monitor.CurrentForWriteAsync(cancellationToken)
-            .ConfigureAwait(false))!
-            : await _monitor.LookAsync(cancellationToken).ConfigureAwait(false));
+        if (state is { IsReached: true, IsActive: false, ActiveRegion: { } active } && active != Region)
+        {
+            throw Reject(active, state.Epoch);
+        }
+
+        return state.Epoch;
     }
 
-    private long Enter(RegionState state)
-        => state is { IsReached: true, IsActive: false, ActiveRegion: { } active } && active != Region
-            ? throw Refuse(active, state.Epoch, null) : state.Epoch;
-
-    private RegionNotActiveException Refuse(string? active, long epoch, Exception? why)
+    private RegionNotActiveException Reject(string? activeRegion, long epoch, Exception? cause = null)
     {
         RegionMetrics.Rejected.Add(1, RegionMetrics.Of(Region));
-        return new RegionNotActiveException(Region, active, epoch, why);
+        return new RegionNotActiveException(Region, activeRegion, epoch, cause);
     }
 }

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace AspireRedis.Regions;
@@ -9,7 +8,9 @@ namespace AspireRedis.Regions;
 /// </summary>
 internal sealed class RegionHealthCheck(RegionMonitor monitor) : IHealthCheck
 {
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
         var state = monitor.Current;
@@ -17,7 +18,7 @@ internal sealed class RegionHealthCheck(RegionMonitor monitor) : IHealthCheck
         {
             ["region"] = monitor.Region,
             ["active"] = state?.ActiveRegion ?? "unknown",
-            ["epoch"] = string.Create(CultureInfo.InvariantCulture, $"{state?.Epoch ?? 0}"),
+            ["epoch"] = $"{state?.Epoch ?? 0}",
             ["acceptsWrites"] = state is { IsActive: true } ? "true" : "false",
         };
         return Task.FromResult(state switch

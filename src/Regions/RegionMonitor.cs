@@ -20,9 +20,9 @@ namespace AspireRedis.Regions;
 /// </remarks>
 public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncDisposable
 {
-    private static readonly TimeSpan s_fresh = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan s_maxStateAge = TimeSpan.FromMilliseconds(25);
     // A standby must reject writes quickly, even if one of its servers does not respond.
-    private static readonly TimeSpan s_lookBound = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_refreshTimeout = TimeSpan.FromMilliseconds(100);
 
     private readonly RegionOptions _options;
     private readonly TimeProvider _clock;
@@ -32,7 +32,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     private readonly Lock _lock = new();
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private RegionState? _current;
-    private Task? _looking;
+    private Task? _query;
 
     /// <summary>
     /// Initializes a new instance of the <see cref="RegionMonitor"/> class. The monitor queries no server until it is started or the first
@@ -52,8 +52,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         _clock = clock ?? TimeProvider.System;
         _logger = logger ?? NullLogger<RegionMonitor>.Instance;
         var own = options.Own;
-        _servers = [.. own.ServerNodes.Select(
-            node => new NodeLink(node, own.ReachedAt(node, fromOutside: false), own.Connection, options.NodeTimeout))];
+        _servers = [.. own.ServerNodes.Select(node => own.LinkTo(node, fromOutside: false, options.NodeTimeout))];
         Guard = new RegionGuard(this, own.Name);
         _watching = new(this, WatchAsync);
     }
@@ -88,10 +87,12 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             {
                 changed = _changed.Task;
             }
+
             if (Current is { IsActive: true } state && Stopwatch.GetTimestamp() < state.ActiveUntil)
             {
                 return;
             }
+
             await changed.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
     }
@@ -103,15 +104,22 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The state; null before the first query.</returns>
     public ValueTask<RegionState?> CurrentForWriteAsync(CancellationToken cancellationToken = default)
-        => Current is { IsReached: true, IsActive: false } state && Stopwatch.GetElapsedTime(state.AskedAt) > s_fresh
-            ? new ValueTask<RegionState?>(LookForWriteAsync(cancellationToken))
-            : new ValueTask<RegionState?>(Current);
+    {
+        var state = Current;
+        if (state is { IsReached: true, IsActive: false } && Stopwatch.GetElapsedTime(state.QueriedAt) > s_maxStateAge)
+        {
+            return RefreshForWriteAsync(cancellationToken);
+        }
 
-    private async Task<RegionState?> LookForWriteAsync(CancellationToken cancellationToken)
+        return ValueTask.FromResult(state);
+    }
+
+    private async ValueTask<RegionState?> RefreshForWriteAsync(CancellationToken cancellationToken)
     {
         try
         {
-            return await LookAsync(cancellationToken).WaitAsync(s_lookBound, cancellationToken).ConfigureAwait(false);
+            return await RefreshAsync(cancellationToken).WaitAsync(s_refreshTimeout, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (TimeoutException)
         {
@@ -122,26 +130,34 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
     /// <summary>Queries the servers now. Concurrent callers can share a query, but never one that started before their call.</summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The new state.</returns>
-    public async Task<RegionState> LookAsync(CancellationToken cancellationToken = default)
+    public async Task<RegionState> RefreshAsync(CancellationToken cancellationToken = default)
     {
         _watching.Start();
-        Task? before;
+        Task? earlierQuery;
         lock (_lock)
         {
-            before = _looking;
+            earlierQuery = _query;
         }
-        if (before is not null)
+
+        if (earlierQuery is not null)
         {
             // This query started before the call, so its result may be outdated.
-            await before.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await earlierQuery.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }
-        Task looking;
+
+        Task query;
         lock (_lock)
         {
-            looking = _looking is null || ReferenceEquals(_looking, before) || _looking.IsCompleted ? _looking = LookOnceAsync() : _looking;
+            if (_query is null || _query == earlierQuery || _query.IsCompleted)
+            {
+                _query = QueryAsync();
+            }
+
+            query = _query;
         }
-        await looking.WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        await query.WaitAsync(cancellationToken).ConfigureAwait(false);
         return Current!;
     }
 
@@ -165,62 +181,79 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         }
     }
 
-    private Task WatchAsync(CancellationToken stopping) => Loop.EveryAsync(_options.Interval, _clock, () => LookAsync(stopping),
-        e => _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region), stopping, startNow: true);
+    private Task WatchAsync(CancellationToken stopping)
+        => Loop.EveryAsync(
+            _options.Interval,
+            _clock,
+            () => RefreshAsync(stopping),
+            e => _logger.LogDebug(e, "Could not query the servers of region {Region}.", Region),
+            stopping,
+            startNow: true);
 
-    private async Task LookOnceAsync()
+    private async Task QueryAsync()
     {
-        var asked = Stopwatch.GetTimestamp();
-        var answers = await Task.WhenAll(_servers.Select(s => s.TryAsync(_watching.Stopping,
-            ["GET", RegionPermit.Key], ["PTTL", RegionPermit.Key], ["GET", RegionPermit.LastKey], ["ROLE"],
-            ["GET", RegionPermit.ActiveKey]))).ConfigureAwait(false);
-        RegionPermit? last = null;
-        RegionPermit? permit = null;
-        var until = 0L;
-        var isOfPrimary = false;
-        foreach (var answer in answers)
+        var queriedAt = Stopwatch.GetTimestamp();
+        var replies = await Task.WhenAll(_servers.Select(ReadPermitsAsync)).ConfigureAwait(false);
+        var servers = replies.OfType<ServerPermits>().ToList();
+        Publish(servers.Count > 0 ? StateOf(servers, queriedAt) : StateWithoutReply(queriedAt));
+    }
+
+    private async Task<ServerPermits?> ReadPermitsAsync(NodeLink server)
+    {
+        var replies = await server.TryAsync(
+            _watching.Stopping,
+            ["GET", RegionPermit.Key],
+            ["PTTL", RegionPermit.Key],
+            ["GET", RegionPermit.LastKey],
+            ["ROLE"],
+            ["GET", RegionPermit.ActiveKey]).ConfigureAwait(false);
+        if (replies is not [var current, var ttl, var last, var role, var announced])
         {
-            if (answer is null)
-            {
-                continue;
-            }
-            var granted = RegionPermit.Parse(answer[0] as string);
-            foreach (var known in new[] { granted, RegionPermit.Parse(answer[2] as string), RegionPermit.Parse(answer[4] as string) })
-            {
-                last = known is { } k && (last is null || k.Epoch > last.Value.Epoch) ? k : last;
-            }
-            if (granted is { } g && answer[1] is long left and > 0 && (permit is null || g.Epoch >= permit.Value.Epoch))
-            {
-                // A replica determines the remaining time by its own clock, so the primary's reply is more accurate.
-                var isPrimary = (answer[3] as object?[])?[0] as string == "master";
-                if (permit != g || isPrimary || !isOfPrimary)
-                {
-                    until = permit == g && isPrimary == isOfPrimary ? Math.Max(until, End(left)) : End(left);
-                    isOfPrimary = isPrimary;
-                }
-                permit = g;
-            }
+            return null;
         }
+
+        var permits = new[] { current, last, announced }.Select(text => RegionPermit.Parse(text as string));
+        return new ServerPermits(
+            server.Node,
+            IsPrimary: role is object?[] and ["master", ..],
+            Current: RegionPermit.Parse(current as string),
+            TtlMilliseconds: ttl as long? ?? 0,
+            Newest: permits.MaxBy(permit => permit?.Epoch));
+    }
+
+    private RegionState StateOf(List<ServerPermits> servers, long queriedAt)
+    {
+        var last = servers.Select(s => s.Newest).MaxBy(permit => permit?.Epoch);
+
+        // A replica determines the remaining time by its own clock, so the primary's reply is more accurate.
+        var source = servers
+            .Where(s => s is { Current: not null, TtlMilliseconds: > 0 })
+            .MaxBy(s => (s.Current?.Epoch, s.IsPrimary, s.TtlMilliseconds));
+        var permit = source?.Current;
+
         // A server that was unavailable may still have a write permit from before the other region became active. The lower epoch makes
         // such a permit invalid.
-        var isActive = permit is { } p && p.Region == Region && p.Epoch >= last!.Value.Epoch;
-        var former = Current;
-        var isReached = Array.Exists(answers, a => a is not null);
-        Publish(isReached
-            ? new RegionState(Region, isActive, last?.Region, last?.Epoch ?? 0, true)
-            {
-                ActiveUntil = isActive ? until : 0, AskedAt = asked,
-                Primary = _servers.Where((_, i) => answers[i] is { } a && RegionPermit.Parse(a[0] as string) == permit
-                    && (a[3] as object?[])?[0] as string == "master").ToList() is [var only] ? only.Node : null,
-            }
-            : new RegionState(Region, former is { IsActive: true } && asked < former.ActiveUntil, former?.ActiveRegion, former?.Epoch ?? 0,
-                IsReached: false)
-            {
-                ActiveUntil = former?.ActiveUntil ?? 0, AskedAt = asked,
-            });
+        var isActive = permit?.Region == Region && permit?.Epoch >= last?.Epoch;
+        var primaries = servers.FindAll(s => s.IsPrimary && s.Current == permit);
+        return new RegionState(Region, isActive, last?.Region, last?.Epoch ?? 0, IsReached: true)
+        {
+            // Measures from the start of the query, so that the permit never appears to be valid for too long.
+            ActiveUntil = isActive ? queriedAt + (source!.TtlMilliseconds * Stopwatch.Frequency / 1000) : 0,
+            QueriedAt = queriedAt,
+            Primary = primaries is [var only] ? only.Node : null,
+        };
+    }
 
-        // Measures from the start of the query, so that the permit never appears to be valid for too long.
-        long End(long milliseconds) => asked + (milliseconds * Stopwatch.Frequency / 1000);
+    /// <summary>Returns the previous state, in which the region stays active until its write permit expires.</summary>
+    private RegionState StateWithoutReply(long queriedAt)
+    {
+        var former = Current;
+        var isActive = former is { IsActive: true } && queriedAt < former.ActiveUntil;
+        return new RegionState(Region, isActive, former?.ActiveRegion, former?.Epoch ?? 0, IsReached: false)
+        {
+            ActiveUntil = former?.ActiveUntil ?? 0,
+            QueriedAt = queriedAt,
+        };
     }
 
     private void Publish(RegionState state)
@@ -232,6 +265,7 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             // Notifies the deployment before callers can see the new state, because the first command may need a new connection.
             Switched?.Invoke(state.IsActive, state.Primary);
         }
+
         TaskCompletionSource changed;
         lock (_lock)
         {
@@ -239,19 +273,38 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
             changed = _changed;
             _changed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
+
         RegionMetrics.Active.Record(state.IsActive ? 1 : 0, RegionMetrics.Of(Region));
         RegionMetrics.Epoch.Record(state.Epoch, RegionMetrics.Of(Region));
         if (isSwitched || former is null)
         {
-            _logger.LogInformation("Region {Region} {Accepts} writes; the active region is {Active}, epoch {Epoch}.", Region,
-                state.IsActive ? "accepts" : "does not accept", state.ActiveRegion ?? "unknown", state.Epoch);
+            _logger.LogInformation(
+                "Region {Region} {Accepts} writes; the active region is {Active}, epoch {Epoch}.",
+                Region,
+                state.IsActive ? "accepts" : "does not accept",
+                state.ActiveRegion ?? "unknown",
+                state.Epoch);
+            if (!state.IsActive)
+            {
+                Switched?.Invoke(state.IsActive, state.Primary);
+            }
         }
-        if ((isSwitched || former is null) && !state.IsActive)
-        {
-            Switched?.Invoke(state.IsActive, state.Primary);
-        }
+
         changed.TrySetResult();
     }
+
+    /// <summary>The write permits that one server knows.</summary>
+    /// <param name="Node">The server.</param>
+    /// <param name="IsPrimary">Whether the server is a primary.</param>
+    /// <param name="Current">The current permit; null if there is none.</param>
+    /// <param name="TtlMilliseconds">The remaining time of <paramref name="Current"/>.</param>
+    /// <param name="Newest">The permit with the highest epoch, even if it has expired.</param>
+    private sealed record ServerPermits(
+        EndPoint Node,
+        bool IsPrimary,
+        RegionPermit? Current,
+        long TtlMilliseconds,
+        RegionPermit? Newest);
 }
 
 /// <summary>Describes which region is active, as reported by the servers in one region. Immutable.</summary>
@@ -269,5 +322,5 @@ public sealed record RegionState(string Region, bool IsActive, string? ActiveReg
     internal EndPoint? Primary { get; init; }
 
     /// <summary>Gets the time at which the query started, as a <see cref="Stopwatch"/> timestamp.</summary>
-    internal long AskedAt { get; init; }
+    internal long QueriedAt { get; init; }
 }

@@ -83,14 +83,13 @@ public sealed class RegionOptions
 
     internal RegionDefinition Own => this[Name];
 
-    internal RegionDefinition Other => Regions.First(r => r.Name != Name);
-
     internal string Initial => InitialRegion ?? Regions[0].Name;
 
     /// <exception cref="ArgumentException">The region does not exist.</exception>
     internal RegionDefinition this[string name]
         => Regions.FirstOrDefault(r => r.Name == name)
-            ?? throw new ArgumentException($"There is no region '{name}'. Use {string.Join(" or ", Regions.Select(r => r.Name))}.");
+            ?? throw new ArgumentException(
+                $"There is no region '{name}'. Use {string.Join(" or ", Regions.Select(r => r.Name))}.");
 
     /// <param name="isService">Whether the process is a service, which needs only its own region.</param>
     internal void Validate(bool isService)
@@ -99,47 +98,85 @@ public sealed class RegionOptions
         {
             region.Validate();
         }
-        Require(Regions.Any(r => r.Name == Name), nameof(Name), $"is '{Name}', but no region with that name is configured");
-        Require(Interval >= TimeSpan.FromMilliseconds(20) && Interval <= TimeSpan.FromSeconds(6), nameof(Interval),
+
+        RequireRegion(Name, nameof(Name));
+        Require(
+            Interval.TotalMilliseconds is >= 20 and <= 6000,
+            nameof(Interval),
             "must be between 20 ms and 6 s");
-        Require(NodeTimeout >= TimeSpan.FromMilliseconds(50) && NodeTimeout <= TimeSpan.FromMinutes(1), nameof(NodeTimeout),
+        Require(
+            NodeTimeout.TotalMilliseconds is >= 50 and <= 60_000,
+            nameof(NodeTimeout),
             "must be between 50 ms and a minute");
         if (isService)
         {
             return;
         }
-        Require(Regions.Count == 2 && Regions[0].Name != Regions[1].Name, nameof(Regions), "must hold two regions with different names");
-        Require(Regions[0].Service != Regions[1].Service, nameof(Regions),
-            "must have different service names; otherwise, the Sentinels of both regions form one group");
-        Require(Regions[0].AuthPassword is { } one && Regions[1].AuthPassword is { } other && one != other, nameof(Regions),
-            "must have different passwords; otherwise, the Sentinels of one region can reconfigure the servers of the other");
-        Require(!Regions[0].ServerNodes.Intersect(Regions[1].ServerNodes).Any(), nameof(Regions), "must not share a server");
-        Require(Regions.Any(r => r.Name == Initial), nameof(InitialRegion),
-            $"is '{InitialRegion}', but no region with that name is configured");
-        Require(LeaseTtl >= TimeSpan.FromSeconds(1) && LeaseTtl <= TimeSpan.FromMinutes(1), nameof(LeaseTtl),
-            "must be between 1 s and a minute");
-        Require(Interval <= LeaseTtl / 4, nameof(Interval), $"must be at most a quarter of {nameof(LeaseTtl)}");
-        OptionRange.CheckTime(PromoteAfter, TimeSpan.Zero);
-        OptionRange.CheckTime(MaxSilence, TimeSpan.Zero);
-        Require(MaxPause >= LeaseTtl && MaxPause <= TimeSpan.FromMinutes(1), nameof(MaxPause),
-            $"must be between {nameof(LeaseTtl)} and a minute, because a switch may have to hold back writes until the lease expires");
-        OptionRange.CheckTime(DownAfter, TimeSpan.FromMilliseconds(1500));
-        OptionRange.CheckTime(FailoverTimeout, DownAfter);
-        Require(WitnessOptions().Validate().Count >= 3, nameof(Witnesses), "must name at least three independent servers");
+
+        ValidateRegionsAreSeparate();
+        RequireRegion(Initial, nameof(InitialRegion));
+        ValidateTimes();
+        Require(
+            WitnessOptions().Validate().Count >= 3,
+            nameof(Witnesses),
+            "must name at least three independent servers");
     }
 
     internal RedlockOptions WitnessOptions()
     {
-        var witnesses = new RedlockOptions { MaxTtl = LeaseTtl, NodeTimeout = NodeTimeout };
+        var witnesses = new RedlockOptions
+        {
+            MaxTtl = LeaseTtl,
+            NodeTimeout = NodeTimeout,
+        };
         witnesses.AddNodes(Witnesses);
         return witnesses;
     }
 
-    private static void Require(bool condition, string option, string complaint)
+    private void ValidateRegionsAreSeparate()
+    {
+        Require(
+            Regions.Count == 2 && Regions[0].Name != Regions[1].Name,
+            nameof(Regions),
+            "must hold two regions with different names");
+
+        var one = Regions[0];
+        var other = Regions[1];
+        Require(
+            one.Service != other.Service,
+            nameof(Regions),
+            "must have different service names; otherwise, the Sentinels of both regions form one group");
+        Require(
+            one.AuthPassword is not null && other.AuthPassword is not null && one.AuthPassword != other.AuthPassword,
+            nameof(Regions),
+            "must have different passwords; "
+            + "otherwise, the Sentinels of one region can reconfigure the servers of the other");
+        Require(!one.ServerNodes.Intersect(other.ServerNodes).Any(), nameof(Regions), "must not share a server");
+    }
+
+    private void ValidateTimes()
+    {
+        Require(LeaseTtl.TotalSeconds is >= 1 and <= 60, nameof(LeaseTtl), "must be between 1 s and a minute");
+        Require(Interval <= LeaseTtl / 4, nameof(Interval), $"must be at most a quarter of {nameof(LeaseTtl)}");
+        OptionRange.CheckTime(PromoteAfter, TimeSpan.Zero);
+        OptionRange.CheckTime(MaxSilence, TimeSpan.Zero);
+        Require(
+            MaxPause >= LeaseTtl && MaxPause <= TimeSpan.FromMinutes(1),
+            nameof(MaxPause),
+            $"must be between {nameof(LeaseTtl)} and a minute, "
+            + "because a switch may have to hold back writes until the lease expires");
+        OptionRange.CheckTime(DownAfter, TimeSpan.FromMilliseconds(1500));
+        OptionRange.CheckTime(FailoverTimeout, DownAfter);
+    }
+
+    private void RequireRegion(string name, string option)
+        => Require(Regions.Any(r => r.Name == name), option, $"is '{name}', but no region with that name is configured");
+
+    private static void Require(bool condition, string option, string requirement)
     {
         if (!condition)
         {
-            throw new ArgumentException($"The option Regions:{option} {complaint}.");
+            throw new ArgumentException($"The option Regions:{option} {requirement}.");
         }
     }
 }

@@ -43,9 +43,15 @@ internal readonly record struct RegionPermit(string Region, long Epoch)
 
     /// <summary>Parses a permit. Returns null if the text has another format.</summary>
     public static RegionPermit? Parse(string? text)
-        => text?.Split(' ') is [{ Length: > 0 } region, var epoch, ..]
-            && long.TryParse(epoch, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
-            ? new RegionPermit(region, number) : null;
+    {
+        if (text?.Split(' ') is [{ Length: > 0 } region, var number, ..]
+            && long.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out var epoch))
+        {
+            return new RegionPermit(region, epoch);
+        }
+
+        return null;
+    }
 
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Region} {Epoch}");
 }
@@ -67,23 +73,33 @@ internal sealed class PermitWriter(TimeProvider clock)
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>Null if the permit was granted; otherwise, the permit with a higher epoch that the server already has.</returns>
     public async Task<RegionPermit?> GrantAsync(
-        NodeLink primary, RegionPermit permit, long validUntil, CancellationToken cancellationToken)
-        => await GrantAsync(
-            primary, permit, validUntil, await primary.ExecuteAsync(cancellationToken, "TIME").ConfigureAwait(false), cancellationToken)
-            .ConfigureAwait(false);
+        NodeLink primary,
+        RegionPermit permit,
+        long validUntil,
+        CancellationToken cancellationToken)
+    {
+        var time = await primary.ExecuteAsync(cancellationToken, "TIME").ConfigureAwait(false);
+        return await GrantAsync(primary, permit, validUntil, time, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Grants the permit if the caller already has the server's reply to <c>TIME</c>.</summary>
     public async Task<RegionPermit?> GrantAsync(
-        NodeLink primary, RegionPermit permit, long validUntil, object? answer, CancellationToken cancellationToken)
+        NodeLink primary,
+        RegionPermit permit,
+        long validUntil,
+        object? timeReply,
+        CancellationToken cancellationToken)
     {
-        var time = (object?[])answer!;
+        var time = (object?[])timeReply!;
         // The server's reply is slightly old, so the permit may expire too early, but never too late.
-        var left = clock.GetElapsedTime(clock.GetTimestamp(), validUntil);
-        var now = (Number(time[0]) * 1000) + (Number(time[1]) / 1000);
-        var granted = await primary.ExecuteAsync(cancellationToken, "EVAL", s_grant, 4, RegionPermit.Key, RegionPermit.LastKey,
-            RegionPermit.FormerKey, RegionPermit.HandOverKey, permit.ToString(), permit.Epoch, now + (long)left.TotalMilliseconds)
-                .ConfigureAwait(false);
-        return granted is 1L ? null : RegionPermit.Parse(granted as string);
+        var remaining = clock.GetElapsedTime(clock.GetTimestamp(), validUntil);
+        var serverNow = (Number(time[0]) * 1000) + (Number(time[1]) / 1000);
+        var expiresAt = serverNow + (long)remaining.TotalMilliseconds;
+
+        string[] keys = [RegionPermit.Key, RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey];
+        object[] command = ["EVAL", s_grant, keys.Length, .. keys, permit, permit.Epoch, expiresAt];
+        var newer = await primary.ReadTextAsync(cancellationToken, command).ConfigureAwait(false);
+        return RegionPermit.Parse(newer);
     }
 
     private static long Number(object? text) => long.Parse((string)text!, CultureInfo.InvariantCulture);

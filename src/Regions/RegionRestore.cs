@@ -18,15 +18,15 @@ namespace AspireRedis.Regions;
 /// </remarks>
 internal sealed partial class RegionRestore(RegionServers region, RegionServers other, ILogger logger)
 {
-    private const int Page = 500;
-    private const int MostWithoutData = 1000;
+    private const int KeysPerPage = 500;
+    private const int MaxKeysOfIdleServices = 1000;
 
     // The maximum number of unacknowledged bytes. Redis disconnects a replica whose output buffer exceeds its limit.
-    private const long MostUnacknowledged = 16 << 20;
+    private const long MaxUnacknowledgedBytes = 16 << 20;
 
-    private static readonly TimeSpan s_mark = TimeSpan.FromMinutes(1);
-    private static readonly TimeSpan s_shortest = TimeSpan.FromMinutes(1);
-    private static readonly TimeSpan s_replicas = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan s_blockTtl = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_maxTtlOfIgnoredKeys = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan s_replicaTimeout = TimeSpan.FromSeconds(20);
 
     /// <param name="active">The active region's write permit.</param>
     /// <param name="loaded">A connection to the server that has loaded the backup.</param>
@@ -35,44 +35,55 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// The token to monitor for cancellation requests. Cancellation has no effect once the first key was written.
     /// </param>
     public async Task<RegionRestoreResult> RunAsync(
-        RegionPermit active, NodeLink loaded, IProgress<RegionProgress>? progress, CancellationToken cancellationToken)
+        RegionPermit active,
+        NodeLink loaded,
+        IProgress<RegionProgress>? progress,
+        CancellationToken cancellationToken)
     {
         var primary = await region.FindPrimaryAsync(cancellationToken).ConfigureAwait(false)
-            ?? throw new RegionException($"The primary of region '{region.Region.Name}' cannot be reached.");
-        var began = Stopwatch.GetTimestamp();
-        var (isMarked, isWritten) = (false, false);
+            ?? throw new RegionException($"The primary of region '{region.Name}' cannot be reached.");
+        var started = Stopwatch.GetTimestamp();
+        var areWritesBlocked = false;
+        var hasWritten = false;
         try
         {
             await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
-            isMarked = true;
-            await MarkAsync(primary.Link, active, cancellationToken).ConfigureAwait(false);
+            areWritesBlocked = true;
+            await BlockWritesAsync(primary.Link, active, cancellationToken).ConfigureAwait(false);
+
             // A service may have written data before the permit was deleted.
             await RequireEmptyAsync(cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            var target = primary.Link.Copy(s_mark);
+
+            var target = primary.Link.Copy(s_blockTtl);
             await using var targetScope = target.ConfigureAwait(false);
             // The link connects with its first command. If that fails, nothing was written.
             await target.ExecuteAsync(cancellationToken, "PING").ConfigureAwait(false);
-            isWritten = true;
+            hasWritten = true;
             var keys = await CopyAsync(loaded, target, primary.Link, active, progress).ConfigureAwait(false);
-            var replicas = await AcknowledgedAsync(target).ConfigureAwait(false);
-            logger.LogInformation("Restored {Keys} keys into region {Region}. {Replicas} replicas have acknowledged them.", keys,
-                region.Region.Name, replicas);
-            return new RegionRestoreResult(region.Region.Name, active.Epoch, keys, replicas,
-                Stopwatch.GetElapsedTime(began));
+            var replicas = await WaitForReplicasAsync(target).ConfigureAwait(false);
+            logger.LogInformation(
+                "Restored {Keys} keys into region {Region}. {Replicas} replicas have acknowledged them.",
+                keys,
+                region.Name,
+                replicas);
+            var duration = Stopwatch.GetElapsedTime(started);
+            return new RegionRestoreResult(region.Name, active.Epoch, keys, replicas, duration);
         }
-        catch (Exception e) when (RegionPromotion.IsAway(e, CancellationToken.None))
+        catch (Exception e) when (e.IsNodeFailure())
         {
-            throw new RegionException(isWritten
+            var message = hasWritten
                 ? $"Only a part of the backup was restored. Empty both regions before the next attempt. {e.Message}"
-                : $"A Redis node failed during the operation: {e.Message}", isWritten, e);
+                : $"A Redis node failed during the operation: {e.Message}";
+            throw new RegionException(message, hasWritten, e);
         }
         finally
         {
-            if (isMarked)
+            if (areWritesBlocked)
             {
                 // The agent then grants a new permit at its next check.
-                await primary.Link.TryAsync(CancellationToken.None, ["DEL", RegionPermit.HandOverKey]).ConfigureAwait(false);
+                await primary.Link.TryAsync(CancellationToken.None, ["DEL", RegionPermit.HandOverKey])
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -84,60 +95,87 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     /// </summary>
     private async Task RequireEmptyAsync(CancellationToken cancellationToken)
     {
-        var servers = await region.LookAsync(cancellationToken).ConfigureAwait(false);
-        foreach (var server in servers.Concat(await other.LookAsync(cancellationToken).ConfigureAwait(false)))
+        var servers = await region.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var otherServers = await other.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        foreach (var server in servers.Concat(otherServers))
         {
-            if (await DataOfAsync(server.Link, cancellationToken).ConfigureAwait(false) is { } data)
+            if (await FindDataAsync(server.Link, cancellationToken).ConfigureAwait(false) is { } data)
             {
-                throw new RegionException($"{server.Link.Name} has data ({data}). A backup can only be restored into empty regions.");
+                throw new RegionException(
+                    $"{server.Link.Name} has data ({data}). A backup can only be restored into empty regions.");
             }
         }
     }
 
     /// <summary>Describes the data that the server has; returns null if the server is empty.</summary>
-    private static async Task<string?> DataOfAsync(NodeLink server, CancellationToken cancellationToken)
+    private static async Task<string?> FindDataAsync(NodeLink server, CancellationToken cancellationToken)
     {
-        var databases = await DatabasesAsync(server, cancellationToken).ConfigureAwait(false);
-        if (databases.Find(d => d.Number != "0" || d.Keys > MostWithoutData) is { Keys: > 0 } full)
+        var databases = await ReadDatabasesAsync(server, cancellationToken).ConfigureAwait(false);
+        if (databases.Find(d => d.Number != "0" || d.Keys > MaxKeysOfIdleServices) is { Keys: > 0 } full)
         {
             return $"{full.Keys} keys in db{full.Number}";
         }
+
         await foreach (var page in ScanAsync(server, cancellationToken).ConfigureAwait(false))
         {
             foreach (var key in page.Where(k => !LeaseKeys.IsFence(k) && !Bookkeeping().IsMatch(k)))
             {
-                var (type, left) = await server.PipelineAsync(cancellationToken, ["TYPE", key], ["PTTL", key]).ConfigureAwait(false)
-                    is [string kind, long milliseconds] ? (kind, milliseconds) : ("none", 0);
-                if (type == "none" || (left >= 0 && left <= s_shortest.TotalMilliseconds))
-                {
-                    continue;
-                }
-                // XINFO returns alternating names and values. The last generated ID is 0-0 if the stream has never had an entry.
-                if (type != "stream" || (object?[])(await server.ExecuteAsync(cancellationToken, "XINFO", "STREAM", key)
-                    .ConfigureAwait(false))! is var info
-                    && info[Array.IndexOf(info, "last-generated-id") + 1] as string != "0-0")
+                if (await HasDataAsync(server, key, cancellationToken).ConfigureAwait(false))
                 {
                     return $"the key '{key}'";
                 }
             }
         }
+
         return null;
     }
 
+    private static async Task<bool> HasDataAsync(NodeLink server, string key, CancellationToken cancellationToken)
+    {
+        var replies = await server.PipelineAsync(cancellationToken, ["TYPE", key], ["PTTL", key]).ConfigureAwait(false);
+        if (replies is not [string type and not "none", long ttl])
+        {
+            return false;
+        }
+
+        if (ttl >= 0 && ttl <= s_maxTtlOfIgnoredKeys.TotalMilliseconds)
+        {
+            return false;
+        }
+
+        if (type != "stream")
+        {
+            return true;
+        }
+
+        // XINFO returns alternating names and values. The last generated ID is 0-0 if the stream has never had an entry.
+        var info = await server.ReadArrayAsync(cancellationToken, "XINFO", "STREAM", key).ConfigureAwait(false);
+        return info[Array.IndexOf(info, "last-generated-id") + 1] is not "0-0";
+    }
+
     /// <summary>Returns the databases that have keys.</summary>
-    private static async Task<List<(string Number, long Keys)>> DatabasesAsync(NodeLink server, CancellationToken cancellationToken)
-        => [.. Database().Matches((string)(await server.ExecuteAsync(cancellationToken, "INFO", "keyspace").ConfigureAwait(false))!)
-            .Select(line => (line.Groups[1].Value, long.Parse(line.Groups[2].Value, CultureInfo.InvariantCulture)))];
+    private static async Task<List<(string Number, long Keys)>> ReadDatabasesAsync(
+        NodeLink server,
+        CancellationToken cancellationToken)
+    {
+        var keyspace = await server.ReadTextAsync(cancellationToken, "INFO", "keyspace").ConfigureAwait(false);
+        return Database().Matches(keyspace!)
+            .Select(line => (line.Groups[1].Value, long.Parse(line.Groups[2].Value, CultureInfo.InvariantCulture)))
+            .ToList();
+    }
 
     /// <summary>Returns the application's keys in the selected database, page by page.</summary>
-    private static async IAsyncEnumerable<List<string>> ScanAsync(NodeLink server, [EnumeratorCancellation] CancellationToken token)
+    private static async IAsyncEnumerable<List<string>> ScanAsync(
+        NodeLink server,
+        [EnumeratorCancellation] CancellationToken token)
     {
         var cursor = "0";
         do
         {
-            var scan = (object?[])(await server.ExecuteAsync(token, "SCAN", cursor, "COUNT", Page).ConfigureAwait(false))!;
-            cursor = (string)scan[0]!;
-            yield return [.. ((object?[])scan[1]!).Cast<string>().Distinct().Where(key => !IsOfRegions(key))];
+            var page = await server.ReadArrayAsync(token, "SCAN", cursor, "COUNT", KeysPerPage).ConfigureAwait(false);
+            cursor = (string)page[0]!;
+            var keys = (object?[])page[1]!;
+            yield return [.. keys.Cast<string>().Distinct().Where(key => !IsOfRegions(key))];
         }
         while (cursor != "0");
     }
@@ -146,64 +184,102 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
     private static partial Regex Database();
 
     /// <summary>Matches the keys for the receipts of commits, recurring jobs, partition counts, and a group's handlers.</summary>
-    [GeneratedRegex(@"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
+    [GeneratedRegex(
+        @"^commit:\{[^{}]+\}:[0-9a-f]{32}$|^(index:)?recurring-job-[a-z]+:|:partitions$|\}:handler:[^:]+:[^:]+$")]
     private static partial Regex Bookkeeping();
 
     private static bool IsOfRegions(string key)
         => key == RegionPermit.Key || key.StartsWith(RegionPermit.Key + ":", StringComparison.Ordinal);
 
-    private static Task<IReadOnlyList<object?>> MarkAsync(NodeLink primary, RegionPermit active, CancellationToken cancellationToken)
-        => primary.PipelineAsync(cancellationToken, ["MULTI"],
-            ["SET", RegionPermit.HandOverKey, active, "PX", (long)s_mark.TotalMilliseconds], ["DEL", RegionPermit.Key], ["EXEC"]);
+    private static Task<IReadOnlyList<object?>> BlockWritesAsync(
+        NodeLink primary,
+        RegionPermit active,
+        CancellationToken cancellationToken)
+        => primary.PipelineAsync(
+            cancellationToken,
+            ["MULTI"],
+            ["SET", RegionPermit.HandOverKey, active, "PX", (long)s_blockTtl.TotalMilliseconds],
+            ["DEL", RegionPermit.Key],
+            ["EXEC"]);
 
     /// <returns>The number of keys that were written.</returns>
     private static async Task<long> CopyAsync(
-        NodeLink loaded, NodeLink target, NodeLink primary, RegionPermit active, IProgress<RegionProgress>? progress)
+        NodeLink loaded,
+        NodeLink target,
+        NodeLink primary,
+        RegionPermit active,
+        IProgress<RegionProgress>? progress)
     {
         var none = CancellationToken.None;
-        if (await loaded.PipelineAsync(none, ["FUNCTION", "LIST"], ["FUNCTION", "DUMP"]).ConfigureAwait(false)
-            is [object?[] { Length: > 0 }, string functions])
+        var functions = await loaded.PipelineAsync(none, ["FUNCTION", "LIST"], ["FUNCTION", "DUMP"])
+            .ConfigureAwait(false);
+        if (functions is [object?[] { Length: > 0 }, string dump])
         {
-            await target.ExecuteAsync(none, "FUNCTION", "RESTORE", functions).ConfigureAwait(false);
+            await target.ExecuteAsync(none, "FUNCTION", "RESTORE", dump).ConfigureAwait(false);
         }
-        var (written, unacknowledged) = (0L, 0L);
-        var databases = await DatabasesAsync(loaded, none).ConfigureAwait(false);
+
+        var written = 0L;
+        var unacknowledgedBytes = 0L;
+        List<object[]> batch = [];
+        var databases = await ReadDatabasesAsync(loaded, none).ConfigureAwait(false);
         foreach (var (number, _) in databases)
         {
             await loaded.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
             await target.ExecuteAsync(none, "SELECT", number).ConfigureAwait(false);
             await foreach (var keys in ScanAsync(loaded, none).ConfigureAwait(false))
             {
-                // Reads the expiry times first. Otherwise, a key that expires in between would be copied without an expiry time.
-                var ends = await loaded.PipelineAsync(none, [.. keys.Select(k => new object[] { "PEXPIRETIME", k })]).ConfigureAwait(false);
-                var values = await loaded.PipelineAsync(none, [.. keys.Select(k => new object[] { "DUMP", k })]).ConfigureAwait(false);
-                List<object[]> batch = [];
-                foreach (var (key, end, value) in keys.Zip(ends, values).Where(copy => copy.Third is not null))
-                {
-                    // REPLACE can only overwrite keys that idle services created, because the region was otherwise empty.
-                    batch.Add(["RESTORE", key, Math.Max(0, (long)end!), value!, "ABSTTL", "REPLACE"]);
-                    (written, unacknowledged) = (written + 1, unacknowledged + ((string)value!).Length);
-                    if (unacknowledged > MostUnacknowledged)
-                    {
-                        await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
-                        await MarkAsync(primary, active, none).ConfigureAwait(false);
-                        await AcknowledgedAsync(target).ConfigureAwait(false);
-                        (batch, unacknowledged) = ([], 0);
-                    }
-                }
-                await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
-                await MarkAsync(primary, active, none).ConfigureAwait(false);
+                await CopyPageAsync(keys).ConfigureAwait(false);
                 progress?.Report(new RegionProgress(written, databases.Sum(d => d.Keys)));
             }
         }
+
         return written;
+
+        async Task CopyPageAsync(List<string> keys)
+        {
+            // Reads the expiry times first. Otherwise, a key that expires in between would be copied without an expiry time.
+            var expiries = await ReadEachAsync("PEXPIRETIME", keys).ConfigureAwait(false);
+            var values = await ReadEachAsync("DUMP", keys).ConfigureAwait(false);
+            foreach (var (key, expiry, reply) in keys.Zip(expiries, values))
+            {
+                if (reply is not string value)
+                {
+                    continue;
+                }
+
+                // REPLACE can only overwrite keys that idle services created, because the region was otherwise empty.
+                batch.Add(["RESTORE", key, Math.Max(0, (long)expiry!), value, "ABSTTL", "REPLACE"]);
+                written++;
+                unacknowledgedBytes += value.Length;
+                if (unacknowledgedBytes > MaxUnacknowledgedBytes)
+                {
+                    await FlushAsync().ConfigureAwait(false);
+                    await WaitForReplicasAsync(target).ConfigureAwait(false);
+                    unacknowledgedBytes = 0;
+                }
+            }
+
+            await FlushAsync().ConfigureAwait(false);
+        }
+
+        Task<IReadOnlyList<object?>> ReadEachAsync(string command, List<string> keys)
+            => loaded.PipelineAsync(none, [.. keys.Select(key => new object[] { command, key })]);
+
+        async Task FlushAsync()
+        {
+            await target.PipelineAsync(none, [.. batch]).ConfigureAwait(false);
+            batch.Clear();
+            await BlockWritesAsync(primary, active, none).ConfigureAwait(false);
+        }
     }
 
     /// <summary>Waits up to 20 s for all replicas to acknowledge the writes. Returns the number of replicas that did.</summary>
-    private static async Task<int> AcknowledgedAsync(NodeLink target)
+    private static async Task<int> WaitForReplicasAsync(NodeLink target)
     {
-        var replicas = (await ReplicationInfo.ReadAsync(target, CancellationToken.None).ConfigureAwait(false)).Replicas.Count;
-        return (int)(long)(await target.ExecuteAsync(CancellationToken.None, "WAIT", replicas, (long)s_replicas.TotalMilliseconds)
-            .ConfigureAwait(false))!;
+        var info = await ReplicationInfo.ReadAsync(target, CancellationToken.None).ConfigureAwait(false);
+        var timeout = (long)s_replicaTimeout.TotalMilliseconds;
+        var count = await target.ExecuteAsync(CancellationToken.None, "WAIT", info.Replicas.Count, timeout)
+            .ConfigureAwait(false);
+        return (int)(long)count!;
     }
 }

@@ -8,44 +8,55 @@ namespace AspireRedis.Regions;
 /// <summary>Connects to a region's servers and Sentinels. Safe for concurrent use.</summary>
 internal sealed class RegionServers : IAsyncDisposable
 {
-    private readonly bool _fromOutside;
-
     /// <param name="region">The region.</param>
     /// <param name="fromOutside">Whether this process runs in the other region.</param>
-    /// <param name="bound">The maximum time to wait for a response.</param>
-    public RegionServers(RegionDefinition region, bool fromOutside, TimeSpan bound)
+    /// <param name="timeout">The maximum time to wait for a response.</param>
+    public RegionServers(RegionDefinition region, bool fromOutside, TimeSpan timeout)
     {
         Region = region;
-        _fromOutside = fromOutside;
-        Servers = [.. region.ServerNodes.Select(Link)];
-        Sentinels = [.. region.SentinelNodes.Select(Link)];
-
-        NodeLink Link(EndPoint node) => new(node, region.ReachedAt(node, fromOutside), region.Connection, bound);
+        Servers = [.. region.ServerNodes.Select(node => region.LinkTo(node, fromOutside, timeout))];
+        Sentinels = [.. region.SentinelNodes.Select(node => region.LinkTo(node, fromOutside, timeout))];
     }
 
     public RegionDefinition Region { get; }
+
+    public string Name => Region.Name;
 
     public IReadOnlyList<NodeLink> Servers { get; }
 
     public IReadOnlyList<NodeLink> Sentinels { get; }
 
     /// <summary>Returns the state of each server that responds.</summary>
-    public async Task<IReadOnlyList<ServerState>> LookAsync(CancellationToken cancellationToken)
-        => [.. (await Task.WhenAll(Servers.Select(s => LookAsync(s, cancellationToken))).ConfigureAwait(false)).OfType<ServerState>()];
-
-    /// <summary>Returns the state of a server; null if the server does not respond or its reply is invalid.</summary>
-    public static async Task<ServerState?> LookAsync(NodeLink server, CancellationToken cancellationToken)
+    public async Task<IReadOnlyList<ServerState>> ReadServersAsync(CancellationToken cancellationToken)
     {
-        var answers = await server.TryAsync(cancellationToken,
-            ["INFO", "replication"], ["MGET", RegionPermit.LastKey, RegionPermit.HandOverKey], ["DBSIZE"]).ConfigureAwait(false);
-        return answers is [string info, object?[] and [var last, var handOver], long size]
-            ? new ServerState(server, ReplicationInfo.Parse(info), RegionPermit.Parse(last as string),
-                RegionPermit.Parse(handOver as string), size == 0)
-            : null;
+        var states = await Task.WhenAll(Servers.Select(s => ReadServerAsync(s, cancellationToken)))
+            .ConfigureAwait(false);
+        return [.. states.OfType<ServerState>()];
     }
 
-    public Task<SentinelState[]> LookAtSentinelsAsync(CancellationToken cancellationToken)
-        => Task.WhenAll(Sentinels.Select(s => LookAtSentinelAsync(s, cancellationToken)));
+    /// <summary>Returns the state of a server; null if the server does not respond or its reply is invalid.</summary>
+    public static async Task<ServerState?> ReadServerAsync(NodeLink server, CancellationToken cancellationToken)
+    {
+        var replies = await server.TryAsync(
+            cancellationToken,
+            ["INFO", "replication"],
+            ["MGET", RegionPermit.LastKey, RegionPermit.HandOverKey],
+            ["DBSIZE"]).ConfigureAwait(false);
+        if (replies is not [string info, object?[] and [var last, var handOver], long size])
+        {
+            return null;
+        }
+
+        return new ServerState(
+            server,
+            ReplicationInfo.Parse(info),
+            RegionPermit.Parse(last as string),
+            RegionPermit.Parse(handOver as string),
+            IsEmpty: size == 0);
+    }
+
+    public Task<SentinelState[]> ReadSentinelsAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(Sentinels.Select(s => ReadSentinelAsync(s, cancellationToken)));
 
     /// <summary>
     /// Returns the region's primary; null if there is none. If Sentinels monitor the region, the primary must match their newest
@@ -57,34 +68,50 @@ internal sealed class RegionServers : IAsyncDisposable
         {
             return servers.FirstOrDefault(s => s.IsPrimary && s.Link.Node.Equals(newest.Primary));
         }
+
         var primaries = servers.Where(s => s.IsPrimary).ToList();
         return primaries is [var only] ? only : null;
+    }
+
+    /// <summary>Queries the servers and Sentinels at the same time.</summary>
+    public async Task<RegionNodes> ReadAsync(CancellationToken cancellationToken)
+    {
+        var sentinels = ReadSentinelsAsync(cancellationToken);
+        var servers = await ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        return new RegionNodes(Name, servers, await sentinels.ConfigureAwait(false));
     }
 
     /// <summary>Queries the servers and Sentinels, and returns the region's primary; null if there is none.</summary>
     public async Task<ServerState?> FindPrimaryAsync(CancellationToken cancellationToken)
     {
-        var sentinels = LookAtSentinelsAsync(cancellationToken);
-        var servers = await LookAsync(cancellationToken).ConfigureAwait(false);
-        return PrimaryOf(servers, await sentinels.ConfigureAwait(false));
+        var nodes = await ReadAsync(cancellationToken).ConfigureAwait(false);
+        return nodes.Primary;
     }
+
+    public bool ReplicatesFromOtherRegion(ServerState server)
+        => server.Primary is not null && !Region.HasServer(server.Primary);
+
+    /// <summary>Returns true if a standby's main replica is connected to the active region and has its data.</summary>
+    public bool IsInSync(ServerState head, RegionPermit? active)
+        => active is not null && head.HasDataOf(active.Value) && head.Info.IsLinked && ReplicatesFromOtherRegion(head);
 
     /// <summary>Returns the address at which the other region reaches a server in this region.</summary>
     public EndPoint AddressForOther(NodeLink server) => Region.FromOutside(server.Node);
 
-    /// <summary>Makes a server replicate from another one, and saves this in its configuration file.</summary>
+    /// <summary>Makes a server replicate from another one in this region, and saves this in its configuration file.</summary>
     /// <param name="server">The server.</param>
-    /// <param name="primary">The address at which the server reaches the other one.</param>
-    /// <param name="of">The region of the other server, which defines the credentials.</param>
-    /// <param name="priority">Whether Sentinels may promote the server.</param>
+    /// <param name="primary">The other server.</param>
+    /// <param name="isPromotable">Whether Sentinels may promote the server.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task FollowAsync(
-        NodeLink server, EndPoint primary, RegionDefinition of, bool priority, CancellationToken cancellationToken)
+    public async Task FollowAsync(
+        NodeLink server,
+        NodeLink primary,
+        bool isPromotable,
+        CancellationToken cancellationToken)
     {
-        var (host, port) = NodeAddress.HostAndPort(primary);
-        await server.PipelineAsync(cancellationToken, [.. Credentials(of),
-            ["CONFIG", "SET", "replica-priority", priority ? 100 : 0], ["REPLICAOF", host, port]]).ConfigureAwait(false);
-        await KeepAsync(server, cancellationToken).ConfigureAwait(false);
+        object[][] commands = [.. ReplicaSettings(Region, isPromotable), ReplicaOf(primary.Node)];
+        await server.PipelineAsync(cancellationToken, commands).ConfigureAwait(false);
+        await SaveConfigurationAsync(server, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -94,42 +121,62 @@ internal sealed class RegionServers : IAsyncDisposable
     /// <exception cref="RegionException">The server was promoted.</exception>
     /// <param name="head">The main replica.</param>
     /// <param name="primary">The address at which the main replica reaches the active region's primary.</param>
-    /// <param name="of">The active region.</param>
-    /// <param name="below">The epoch of the active region. If the server has a higher epoch from its own region, it was promoted.</param>
+    /// <param name="active">The active region.</param>
+    /// <param name="activeEpoch">The epoch of the active region. If the server has a higher epoch from its own region, it was promoted.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <param name="with">Additional commands for the transaction.</param>
+    /// <param name="otherCommands">Additional commands for the transaction.</param>
     public async Task FollowOtherAsync(
-        NodeLink head, EndPoint primary, RegionDefinition of, long below, CancellationToken cancellationToken, params object[][] with)
+        NodeLink head,
+        EndPoint primary,
+        RegionDefinition active,
+        long activeEpoch,
+        CancellationToken cancellationToken,
+        params object[][] otherCommands)
     {
-        var (host, port) = NodeAddress.HostAndPort(primary);
-        await head.PipelineAsync(cancellationToken, [.. Credentials(of), ["CONFIG", "SET", "replica-priority", 0]]).ConfigureAwait(false);
+        await head.PipelineAsync(cancellationToken, ReplicaSettings(active, isPromotable: false)).ConfigureAwait(false);
+        object[][] transaction = [["MULTI"], .. otherCommands, ReplicaOf(primary), ["EXEC"]];
+
         // Whenever the active region renews its permit, the watched key changes, and the transaction must be repeated.
         for (var attempt = 0; attempt < 100; attempt++)
         {
-            var last = RegionPermit.Parse((await head.PipelineAsync(cancellationToken, ["WATCH", RegionPermit.LastKey],
-                ["GET", RegionPermit.LastKey]).ConfigureAwait(false))[1] as string);
-            if (last is { } own && own.Region == Region.Name && own.Epoch > below)
+            var watched = await head.PipelineAsync(
+                cancellationToken,
+                ["WATCH", RegionPermit.LastKey],
+                ["GET", RegionPermit.LastKey]).ConfigureAwait(false);
+            var last = RegionPermit.Parse(watched[1] as string);
+            if (last?.Region == Name && last?.Epoch > activeEpoch)
             {
                 await head.ExecuteAsync(cancellationToken, "UNWATCH").ConfigureAwait(false);
-                throw new RegionException($"{head.Name} has become the primary of '{own}' in the meantime");
+                throw new RegionException($"{head.Name} has become the primary of '{last}' in the meantime");
             }
-            var done = await head.PipelineAsync(cancellationToken, [["MULTI"], .. with, ["REPLICAOF", host, port], ["EXEC"]])
-                .ConfigureAwait(false);
-            if (done[^1] is object?[])
+
+            var replies = await head.PipelineAsync(cancellationToken, transaction).ConfigureAwait(false);
+            if (replies[^1] is object?[])
             {
-                await KeepAsync(head, cancellationToken).ConfigureAwait(false);
+                await SaveConfigurationAsync(head, cancellationToken).ConfigureAwait(false);
                 return;
             }
         }
+
         throw new RegionException($"{head.Name} could not be made a replica of {EndPointCollection.ToString(primary)}");
     }
 
-    /// <summary>Returns the commands that set the credentials for replication from a region.</summary>
-    public static object[][] Credentials(RegionDefinition of)
-        => [["CONFIG", "SET", "masteruser", of.AuthUser ?? ""], ["CONFIG", "SET", "masterauth", of.AuthPassword ?? ""]];
+    /// <summary>Returns the commands that set the credentials for replication from a region, and the priority.</summary>
+    public static object[][] ReplicaSettings(RegionDefinition source, bool isPromotable) =>
+    [
+        ["CONFIG", "SET", "masteruser", source.AuthUser ?? ""],
+        ["CONFIG", "SET", "masterauth", source.AuthPassword ?? ""],
+        ["CONFIG", "SET", "replica-priority", isPromotable ? 100 : 0],
+    ];
+
+    public static object[] ReplicaOf(EndPoint primary)
+    {
+        var (host, port) = NodeAddress.HostAndPort(primary);
+        return ["REPLICAOF", host, port];
+    }
 
     /// <summary>Saves a server's configuration, so that the server keeps its role after a restart.</summary>
-    public static async Task KeepAsync(NodeLink server, CancellationToken cancellationToken)
+    public static async Task SaveConfigurationAsync(NodeLink server, CancellationToken cancellationToken)
     {
         try
         {
@@ -149,14 +196,13 @@ internal sealed class RegionServers : IAsyncDisposable
         }
     }
 
-    public override string ToString() => $"{Region.Name}{(_fromOutside ? " from outside" : "")}";
-
-    private async Task<SentinelState> LookAtSentinelAsync(NodeLink sentinel, CancellationToken cancellationToken)
+    private async Task<SentinelState> ReadSentinelAsync(NodeLink sentinel, CancellationToken cancellationToken)
     {
         try
         {
-            var fields = NodeFields.OfReply(await sentinel.ExecuteAsync(cancellationToken, "SENTINEL", "MASTER", Region.Service)
-                .ConfigureAwait(false));
+            var reply = await sentinel.ExecuteAsync(cancellationToken, "SENTINEL", "MASTER", Region.Service)
+                .ConfigureAwait(false);
+            var fields = NodeFields.OfReply(reply);
             return new SentinelState(sentinel, true, fields.Address, fields.Number("config-epoch"));
         }
         catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
@@ -178,11 +224,22 @@ internal sealed class RegionServers : IAsyncDisposable
 /// </param>
 /// <param name="HandOver">The write permit that is being handed over to the other region; null if there is none.</param>
 /// <param name="IsEmpty">Whether the server has no keys.</param>
-internal sealed record ServerState(NodeLink Link, ReplicationInfo Info, RegionPermit? Last, RegionPermit? HandOver, bool IsEmpty)
+internal sealed record ServerState(
+    NodeLink Link,
+    ReplicationInfo Info,
+    RegionPermit? Last,
+    RegionPermit? HandOver,
+    bool IsEmpty)
 {
     public bool IsPrimary => Info.IsPrimary;
 
     public EndPoint? Primary => Info.Primary;
+
+    /// <summary>Gets the epoch that the server's data comes from; 0 if there is none.</summary>
+    public long Epoch => Last?.Epoch ?? 0;
+
+    /// <summary>Returns true if the server's data comes from a region and epoch. The latest writes may still be missing.</summary>
+    public bool HasDataOf(RegionPermit permit) => Last == permit;
 }
 
 /// <summary>Describes the state of a Sentinel. Immutable.</summary>
@@ -190,4 +247,14 @@ internal sealed record ServerState(NodeLink Link, ReplicationInfo Info, RegionPe
 /// <param name="IsReached">Whether the Sentinel responded.</param>
 /// <param name="Primary">The primary that the Sentinel monitors; null if it does not monitor the region.</param>
 /// <param name="Epoch">The Sentinel's configuration epoch.</param>
-internal sealed record SentinelState(NodeLink Link, bool IsReached, EndPoint? Primary, long Epoch);
+internal sealed record SentinelState(NodeLink Link, bool IsReached, EndPoint? Primary, long Epoch)
+{
+    /// <summary>Gets a value indicating whether the Sentinel has responded that it does not monitor the region.</summary>
+    public bool IsIdle => IsReached && Primary is null;
+}
+
+/// <summary>The state of a region's Sentinels, and of its servers that responded. Immutable.</summary>
+internal sealed record RegionNodes(string Name, IReadOnlyList<ServerState> Servers, SentinelState[] Sentinels)
+{
+    public ServerState? Primary => RegionServers.PrimaryOf(Servers, Sentinels);
+}

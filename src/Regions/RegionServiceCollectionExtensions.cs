@@ -1,8 +1,6 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Regions;
 
@@ -30,10 +28,8 @@ public static class RegionServiceCollectionExtensions
             configure(options);
             return options;
         });
-        services.TryAddSingleton(provider => new RegionMonitor(provider.GetRequiredService<RegionOptions>(),
-            provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RegionMonitor>>()));
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, RegionMonitor>(
-            provider => provider.GetRequiredService<RegionMonitor>()));
+        services.TryAddSingleton<RegionMonitor>();
+        services.AddHostedService(provider => provider.GetRequiredService<RegionMonitor>());
         return services;
     }
 
@@ -45,12 +41,9 @@ public static class RegionServiceCollectionExtensions
     public static IServiceCollection AddRedisRegionAgent(this IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.TryAddSingleton(provider => new RegionAgent(provider.GetRequiredService<RegionOptions>(),
-            provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RegionAgent>>()));
-        services.TryAddSingleton(provider => new RegionOperator(provider.GetRequiredService<RegionOptions>(),
-            provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RegionOperator>>()));
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IHostedService, RegionAgent>(
-            provider => provider.GetRequiredService<RegionAgent>()));
+        services.TryAddSingleton<RegionAgent>();
+        services.TryAddSingleton<RegionOperator>();
+        services.AddHostedService(provider => provider.GetRequiredService<RegionAgent>());
         return services;
     }
 }

@@ -13,38 +13,55 @@ namespace AspireRedis.Regions;
 internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, ILogger logger)
 {
     // The server may need a long time to prepare the copy, but it sends a line feed every ten seconds.
-    private static readonly TimeSpan s_silence = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan s_idleTimeout = TimeSpan.FromSeconds(60);
 
     /// <param name="directory">The folder, which must be empty or not exist.</param>
     /// <param name="progress">Receives the number of bytes copied so far; null for no reports.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. A cancelled backup leaves no files in the folder.
     /// </param>
-    public async Task<RegionBackup> TakeAsync(string directory, IProgress<RegionProgress>? progress, CancellationToken cancellationToken)
+    public async Task<RegionBackup> TakeAsync(
+        string directory,
+        IProgress<RegionProgress>? progress,
+        CancellationToken cancellationToken)
     {
-        if (Directory.Exists(directory) ? Directory.EnumerateFileSystemEntries(directory).Any() : File.Exists(directory))
+        var isNew = !Directory.Exists(directory);
+        if (File.Exists(directory) || (!isNew && Directory.EnumerateFileSystemEntries(directory).Any()))
         {
             throw new RegionException($"The folder '{directory}' is not empty. Use another one.");
         }
-        var source = SourceOf(await region.LookAsync(cancellationToken).ConfigureAwait(false))
-            ?? throw new RegionException($"No server in region '{region.Region.Name}' can provide a copy: none of them is in sync.");
-        var isNew = !Directory.Exists(directory);
+
+        var servers = await region.ReadServersAsync(cancellationToken).ConfigureAwait(false);
+        var source = SourceOf(servers)
+            ?? throw new RegionException(
+                $"No server in region '{region.Name}' can provide a copy: none of them is in sync.");
         try
         {
             Directory.CreateDirectory(directory);
-            var backup = await CopyAsync(source, Path.Combine(directory, RegionBackup.DataFile), progress, cancellationToken)
+            var dataFile = Path.Combine(directory, RegionBackup.DataFile);
+            var backup = await CopyAsync(source, dataFile, progress, cancellationToken).ConfigureAwait(false);
+            await backup.WriteAsync(Path.Combine(directory, RegionBackup.DescriptionFile), cancellationToken)
                 .ConfigureAwait(false);
-            await backup.WriteAsync(Path.Combine(directory, RegionBackup.DescriptionFile), cancellationToken).ConfigureAwait(false);
             logger.LogInformation(
-                "Saved {Size} bytes from {Server} in {Directory}: active region {ActiveRegion}, epoch {Epoch}, offset {Offset}.",
-                backup.Size, backup.Server, directory, backup.ActiveRegion ?? "none", backup.Epoch, backup.Offset);
+                "Saved {Size} bytes from {Server} in {Directory}: "
+                + "active region {ActiveRegion}, epoch {Epoch}, offset {Offset}.",
+                backup.Size,
+                backup.Server,
+                directory,
+                backup.ActiveRegion ?? "none",
+                backup.Epoch,
+                backup.Offset);
             return backup;
         }
         catch (Exception e)
         {
             Discard(directory, isNew);
-            throw e is UnauthorizedAccessException || RegionPromotion.IsAway(e, cancellationToken)
-                ? new RegionException($"No backup was taken: {e.Message}", isChanged: false, e) : e;
+            if (e is UnauthorizedAccessException || e.IsNodeFailure(cancellationToken))
+            {
+                throw new RegionException($"No backup was taken: {e.Message}", isChanged: false, e);
+            }
+
+            throw;
         }
     }
 
@@ -53,62 +70,105 @@ internal sealed class RegionSnapshot(RegionServers region, TimeProvider clock, I
     /// mistake this process for a replica if it connected to the primary. Among the replicas, prefers the one with the fewest replicas of
     /// its own.
     /// </summary>
-    internal static ServerState? SourceOf(IReadOnlyList<ServerState> servers)
-        => servers.Where(s => s.Info.IsLinked).OrderBy(s => s.IsPrimary).ThenBy(s => s.Info.Replicas.Count).FirstOrDefault();
+    private static ServerState? SourceOf(IReadOnlyList<ServerState> servers)
+        => servers
+            .Where(s => s.Info.IsLinked)
+            .OrderBy(s => s.IsPrimary)
+            .ThenBy(s => s.Info.Replicas.Count)
+            .FirstOrDefault();
 
     private async Task<RegionBackup> CopyAsync(
-        ServerState source, string path, IProgress<RegionProgress>? progress, CancellationToken cancellationToken)
+        ServerState source,
+        string path,
+        IProgress<RegionProgress>? progress,
+        CancellationToken cancellationToken)
     {
-        var info = NodeFields.OfInfo((string)(await source.Link.ExecuteAsync(cancellationToken, "INFO", "server").ConfigureAwait(false))!);
-        // Valkey also reports redis_version 7.2.4, but Redis 7.2.4 cannot read Valkey's snapshots.
-        var version = info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : info.Find("redis_version");
-        var connection = await source.Link.OpenAsync(cancellationToken).ConfigureAwait(false);
+        var server = source.Link;
+        var version = await ReadVersionAsync(server, cancellationToken).ConfigureAwait(false);
+        var connection = await server.OpenAsync(cancellationToken).ConfigureAwait(false);
         await using var connectionScope = connection.ConfigureAwait(false);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
         {
-            deadline.CancelAfter(s_silence);
             // With this option, the server closes the connection after the copy, instead of sending all later writes.
+            deadline.CancelAfter(s_idleTimeout);
             await connection.WriteAsync(deadline.Token, ["REPLCONF", "rdb-only", 1]).ConfigureAwait(false);
             await connection.ReadAsync(deadline.Token).ConfigureAwait(false);
+
             await connection.WriteAsync(deadline.Token, ["PSYNC", "?", -1]).ConfigureAwait(false);
-            var answer = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n').Split(' ');
-            if (answer is not ["+FULLRESYNC", var id, var offset])
+            var reply = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n');
+            if (reply.Split(' ') is not ["+FULLRESYNC", var replicationId, var offset])
             {
-                throw new RegionException($"{source.Link.Name} did not send its data: {string.Join(' ', answer)}");
+                throw new RegionException($"{server.Name} did not send its data: {reply}");
             }
+
             var takenAt = clock.GetUtcNow();
+
             // The server sends line feeds while it prepares the copy. These line feeds become part of this line, so reading it can take a
             // long time.
-            deadline.CancelAfter(s_silence * 10);
-            var length = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n');
-            if (!length.StartsWith('$') || !long.TryParse(length[1..], NumberStyles.None, CultureInfo.InvariantCulture, out var size))
+            deadline.CancelAfter(s_idleTimeout * 10);
+            var header = (await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false)).TrimStart('\n');
+            if (!header.StartsWith('$')
+                || !long.TryParse(header[1..], NumberStyles.None, CultureInfo.InvariantCulture, out var size))
             {
-                throw new RegionException($"{source.Link.Name} did not send its data: {length}");
+                throw new RegionException($"{server.Name} did not send its data: {header}");
             }
-            using var checksum = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-            var file = new FileStream(path, RegionBackup.OwnersOnly(FileMode.CreateNew));
-            await using (file.ConfigureAwait(false))
-            {
-                var copied = 0L;
-                while (copied < size)
-                {
-                    deadline.CancelAfter(s_silence);
-                    var part = await connection.ReadPartAsync(size - copied, deadline.Token).ConfigureAwait(false);
-                    checksum.AppendData(part.Span);
-                    await file.WriteAsync(part, deadline.Token).ConfigureAwait(false);
-                    copied += part.Length;
-                    progress?.Report(new RegionProgress(copied, size));
-                }
-                file.Flush(flushToDisk: true);
-            }
-            return new RegionBackup(region.Region.Name, source.Last?.Region, source.Last?.Epoch ?? 0, source.Link.Name, version ?? "", id,
-                long.Parse(offset, CultureInfo.InvariantCulture), takenAt, size, Convert.ToHexStringLower(checksum.GetHashAndReset()));
+
+            var checksum = await DownloadAsync(connection, size, path, progress, deadline).ConfigureAwait(false);
+            return new RegionBackup(
+                region.Name,
+                source.Last?.Region,
+                source.Epoch,
+                server.Name,
+                version,
+                replicationId,
+                long.Parse(offset, CultureInfo.InvariantCulture),
+                takenAt,
+                size,
+                checksum);
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new RegionException($"No backup was taken: {source.Link.Name} sent nothing for {s_silence.TotalSeconds} s.", false, e);
+            throw new RegionException(
+                $"No backup was taken: {server.Name} sent nothing for {s_idleTimeout.TotalSeconds} s.",
+                isChanged: false,
+                e);
         }
+    }
+
+    private static async Task<string> ReadVersionAsync(NodeLink server, CancellationToken cancellationToken)
+    {
+        var reply = await server.ReadTextAsync(cancellationToken, "INFO", "server").ConfigureAwait(false);
+        var info = NodeFields.OfInfo(reply!);
+
+        // Valkey also reports redis_version 7.2.4, but Redis 7.2.4 cannot read Valkey's snapshots.
+        return info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : info.Find("redis_version") ?? "";
+    }
+
+    /// <summary>Writes the snapshot to a file, and returns its checksum.</summary>
+    private static async Task<string> DownloadAsync(
+        RespStream connection,
+        long size,
+        string path,
+        IProgress<RegionProgress>? progress,
+        CancellationTokenSource deadline)
+    {
+        using var checksum = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        var file = new FileStream(path, RegionBackup.NewPrivateFile());
+        await using var fileScope = file.ConfigureAwait(false);
+        var copied = 0L;
+        while (copied < size)
+        {
+            deadline.CancelAfter(s_idleTimeout);
+            var part = await connection.ReadPartAsync(size - copied, deadline.Token).ConfigureAwait(false);
+            checksum.AppendData(part.Span);
+            await file.WriteAsync(part, deadline.Token).ConfigureAwait(false);
+            copied += part.Length;
+            progress?.Report(new RegionProgress(copied, size));
+        }
+
+        file.Flush(flushToDisk: true);
+        return Convert.ToHexStringLower(checksum.GetHashAndReset());
     }
 
     private static void Discard(string directory, bool isNew)

@@ -19,12 +19,12 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     private const string Lease = "active-region";
     private const int MaxProposals = 3;
 
-    private static readonly RedisKey s_last = new LeaseKeys(Lease).Companion("last");
-    private static readonly string s_raise = RedisScript.Read(typeof(RegionWitnesses), "raise-last");
-    private static readonly string s_handOver = RedisScript.Read(typeof(RegionWitnesses), "hand-over");
+    private static readonly RedisKey s_lastKey = new LeaseKeys(Lease).Companion("last");
+    private static readonly string s_raiseScript = RedisScript.Read(typeof(RegionWitnesses), "raise-last");
+    private static readonly string s_handOverScript = RedisScript.Read(typeof(RegionWitnesses), "hand-over");
 
     // The extra time that slow witnesses get after a majority has responded.
-    private static readonly TimeSpan s_slow = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan s_gracePeriod = TimeSpan.FromMilliseconds(50);
 
     private readonly RedlockProvider _provider;
     private readonly RedlockTokens _tokens;
@@ -51,7 +51,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     /// <summary>
     /// Acquires a lease for this process, for example to manage a region. Returns null if another process holds the lease.
     /// </summary>
-    public Task<ILease?> TryWorkAsync(string name, TimeSpan ttl, TimeSpan wait, CancellationToken cancellationToken)
+    public Task<ILease?> TryLockAsync(string name, TimeSpan ttl, TimeSpan wait, CancellationToken cancellationToken)
         => _provider.TryAcquireAsync(name, new LeaseOptions { Ttl = ttl, WaitTimeout = wait }, cancellationToken);
 
     /// <summary>Acquires the lease for a region under a new epoch. Returns null if the other region holds the lease.</summary>
@@ -65,19 +65,26 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         for (var proposal = 1; ; proposal++)
         {
             var token = _tokens.Next(above);
-            var (lease, _, outcome) = await AskAsync(region, token, cancellationToken).ConfigureAwait(false);
+            var (lease, outcome) = await ProposeAsync(region, token, cancellationToken).ConfigureAwait(false);
             if (lease is not null)
             {
                 return lease;
             }
+
             if (outcome.MayGrantHigherToken && proposal < MaxProposals)
             {
                 above = Math.Max(above, outcome.HighestToken);
                 continue;
             }
+
             // The votes of a minority expire automatically. Releasing them could end a lease that another agent in the region has acquired
             // in the meantime.
-            return outcome.IsWithoutQuorum ? throw NoQuorum(outcome) : null;
+            if (outcome.IsWithoutQuorum)
+            {
+                throw NoQuorum(outcome);
+            }
+
+            return null;
         }
     }
 
@@ -88,24 +95,41 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     public async Task<RegionLease?> RenewAsync(string region, long epoch, CancellationToken cancellationToken)
     {
         await Nodes.FirstContactAsync(cancellationToken).ConfigureAwait(false);
-        var (lease, _, outcome) = await AskAsync(region, epoch, cancellationToken).ConfigureAwait(false);
-        return lease is null && outcome.IsWithoutQuorum ? throw NoQuorum(outcome) : lease;
+        var (lease, outcome) = await ProposeAsync(region, epoch, cancellationToken).ConfigureAwait(false);
+        if (lease is null && outcome.IsWithoutQuorum)
+        {
+            throw NoQuorum(outcome);
+        }
+
+        return lease;
     }
 
     /// <summary>
     /// Transfers the lease from one region to the other and records the new active region, in one step on each witness. Returns null if no
     /// majority has confirmed the transfer. Even then, some witnesses may have made the transfer.
     /// </summary>
-    public async Task<RegionLease?> HandOverAsync(string from, string to, long above, CancellationToken cancellationToken)
+    public async Task<RegionLease?> HandOverAsync(
+        string from,
+        string to,
+        long above,
+        CancellationToken cancellationToken)
     {
-        var asked = _clock.GetTimestamp();
+        var started = _clock.GetTimestamp();
         var token = _tokens.Next(above);
-        var keys = new LeaseKeys(Lease);
-        var answers = await AskAllAsync(database => database.ScriptEvaluateAsync(s_handOver, [keys.Lease, keys.Fence, s_last],
-            [Owner(from), Owner(to), (long)_options.LeaseTtl.TotalMilliseconds, token, new RegionPermit(to, token).ToString()]),
+        var leaseKeys = new LeaseKeys(Lease);
+        RedisKey[] keys = [leaseKeys.Lease, leaseKeys.Fence, s_lastKey];
+        RedisValue[] arguments =
+        [
+            Owner(from),
+            Owner(to),
+            (long)_options.LeaseTtl.TotalMilliseconds,
+            token,
+            new RegionPermit(to, token).ToString(),
+        ];
+        var replies = await SendToAllAsync(
+            database => database.ScriptEvaluateAsync(s_handOverScript, keys, arguments),
             cancellationToken).ConfigureAwait(false);
-        var until = Coordination.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
-        return answers.Count(a => (int)a == 1) >= Majority && until > _clock.GetTimestamp() ? new RegionLease(to, token, until) : null;
+        return replies.Count(reply => (int)reply == 1) >= Majority ? LeaseIfValid(to, token, started) : null;
     }
 
     /// <summary>Releases the lease. Call this only if no write permit was granted under it.</summary>
@@ -117,13 +141,15 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     public async Task<(RegionPermit? Last, string? Holder)> ReadAsync(CancellationToken cancellationToken)
     {
         await Nodes.FirstContactAsync(cancellationToken).ConfigureAwait(false);
-        var answers = await AskAllAsync(database => database.StringGetAsync([s_last, Lease]), cancellationToken).ConfigureAwait(false);
-        if (answers.Count < Majority)
+        var replies = await SendToAllAsync(database => database.StringGetAsync([s_lastKey, Lease]), cancellationToken)
+            .ConfigureAwait(false);
+        if (replies.Count < Majority)
         {
             throw new RegionException(
-                $"Only {answers.Count} of {Count} witnesses are available, but at least {Majority} are necessary.");
+                $"Only {replies.Count} of {Count} witnesses are available, but at least {Majority} are necessary.");
         }
-        var known = answers.Select(a => RegionPermit.Parse(a[0])).ToList();
+
+        var known = replies.Select(a => RegionPermit.Parse(a[0])).ToList();
         var last = known.MaxBy(p => p?.Epoch ?? 0);
         if (last is { } newest && known.Count(p => p == newest) < Majority)
         {
@@ -131,19 +157,25 @@ internal sealed class RegionWitnesses : IAsyncDisposable
             // previous region.
             await WriteAsync(newest, cancellationToken).ConfigureAwait(false);
         }
-        var holder = answers.Select(a => (string?)a[1]).Where(h => h is not null).GroupBy(h => h!, StringComparer.Ordinal)
-            .FirstOrDefault(g => g.Count() >= Majority)?.Key;
-        return (last, holder is null ? null : _options.Regions.FirstOrDefault(r => Owner(r.Name) == holder)?.Name ?? holder);
+
+        var owner = replies
+            .Select(reply => (string?)reply[1])
+            .OfType<string>()
+            .CountBy(name => name)
+            .FirstOrDefault(votes => votes.Value >= Majority)
+            .Key;
+        var holder = _options.Regions.FirstOrDefault(r => Owner(r.Name) == owner);
+        return (last, holder?.Name ?? owner);
     }
 
     /// <summary>Records a region as active. The region must hold the lease.</summary>
     /// <exception cref="RegionException">Too few witnesses responded, or they know a higher epoch.</exception>
     public async Task WriteAsync(RegionPermit permit, CancellationToken cancellationToken)
     {
-        var answers = await AskAllAsync(
-            database => database.ScriptEvaluateAsync(s_raise, [s_last], [permit.ToString(), permit.Epoch]), cancellationToken)
-                .ConfigureAwait(false);
-        if (answers.Count(a => (string?)a == permit.ToString()) < Majority)
+        var replies = await SendToAllAsync(
+            database => database.ScriptEvaluateAsync(s_raiseScript, [s_lastKey], [permit.ToString(), permit.Epoch]),
+            cancellationToken).ConfigureAwait(false);
+        if (replies.Count(a => (string?)a == permit.ToString()) < Majority)
         {
             throw new RegionException($"No majority of the witnesses recorded '{permit}' as the active region.");
         }
@@ -153,49 +185,67 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 
     private static string Owner(string region) => $"region:{region}";
 
-    private async Task<(RegionLease? Lease, RedlockRound Round, RedlockOutcome Outcome)> AskAsync(
-        string region, long token, CancellationToken cancellationToken)
+    private async Task<(RegionLease? Lease, RedlockOutcome Outcome)> ProposeAsync(
+        string region,
+        long token,
+        CancellationToken cancellationToken)
     {
         // Measures from before the request, because the witnesses start the TTL later.
-        var asked = _clock.GetTimestamp();
+        var started = _clock.GetTimestamp();
         var round = Nodes.Ask(Lease, Owner(region), _options.LeaseTtl, token);
         var outcome = await Nodes.OutcomeAsync(round, _options.LeaseTtl, cancellationToken).ConfigureAwait(false);
-        var until = Coordination.Lease.ValidUntil(_clock, asked, _options.LeaseTtl);
-        return (round.Quorum.IsReached && until > _clock.GetTimestamp() ? new RegionLease(region, token, until) : null, round, outcome);
+        var lease = round.Quorum.IsReached ? LeaseIfValid(region, token, started) : null;
+        return (lease, outcome);
+    }
+
+    /// <summary>Returns the lease that the witnesses have granted; null if it has expired since the request started.</summary>
+    private RegionLease? LeaseIfValid(string region, long epoch, long started)
+    {
+        var validUntil = Coordination.Lease.ValidUntil(_clock, started, _options.LeaseTtl);
+        return validUntil > _clock.GetTimestamp() ? new RegionLease(region, epoch, validUntil) : null;
     }
 
     /// <summary>
     /// Sends a command to the witnesses and returns their replies. Once a majority has responded, waits only 50 ms for the others.
     /// </summary>
-    private async Task<List<T>> AskAllAsync<T>(Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+    private async Task<List<T>> SendToAllAsync<T>(Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
+        where T : class
     {
-        var answered = new RedlockQuorum(Count);
-        var asking = Nodes.Nodes.Select(node => OneAsync(node)).ToList();
-        await answered.DecidedAsync(_options.NodeTimeout, _clock, cancellationToken).ConfigureAwait(false);
-        var all = Task.WhenAll(asking);
-        if (await Task.WhenAny(all, Task.Delay(s_slow, cancellationToken)).ConfigureAwait(false) != all)
+        var quorum = new RedlockQuorum(Count);
+        var requests = Nodes.Nodes.Select(SendAsync).ToList();
+        await quorum.DecidedAsync(_options.NodeTimeout, _clock, cancellationToken).ConfigureAwait(false);
+
+        var all = Task.WhenAll(requests);
+        if (await Task.WhenAny(all, Task.Delay(s_gracePeriod, cancellationToken)).ConfigureAwait(false) != all)
         {
             cancellationToken.ThrowIfCancellationRequested();
         }
-        return [.. asking.Where(a => a.IsCompletedSuccessfully).Select(a => a.Result).Where(a => a.HasAnswered).Select(a => a.Answer!)];
 
-        async Task<(T? Answer, bool HasAnswered)> OneAsync(RedlockNode node)
+        return requests
+            .Where(request => request.IsCompletedSuccessfully)
+            .Select(request => request.Result)
+            .OfType<T>()
+            .ToList();
+
+        async Task<T?> SendAsync(RedlockNode node)
         {
-            (T?, bool) answer = default;
+            T? reply = null;
             if (node.IsReady && node.Connection is { IsConnected: true } connection)
             {
                 try
                 {
-                    answer = (await command(connection.GetDatabase()).WaitAsync(_options.NodeTimeout, cancellationToken)
-                        .ConfigureAwait(false), true);
+                    reply = await command(connection.GetDatabase())
+                        .WaitAsync(_options.NodeTimeout, cancellationToken)
+                        .ConfigureAwait(false);
                 }
                 catch (Exception)
                 {
                     // A witness that fails does not vote.
                 }
             }
-            answered.Vote(answer.Item2);
-            return answer;
+
+            quorum.Vote(reply is not null);
+            return reply;
         }
     }
 
@@ -206,4 +256,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 /// <param name="Region">The region that holds the lease.</param>
 /// <param name="Epoch">The region's epoch, which is also the fencing token of the lease.</param>
 /// <param name="ValidUntil">The time at which the lease expires, as a timestamp of the clock in <see cref="RegionWitnesses"/>.</param>
-internal sealed record RegionLease(string Region, long Epoch, long ValidUntil);
+internal sealed record RegionLease(string Region, long Epoch, long ValidUntil)
+{
+    public RegionPermit Permit => new(Region, Epoch);
+}

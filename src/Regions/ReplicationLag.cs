@@ -10,7 +10,7 @@ internal sealed class ReplicationLag
 {
     private const int MaxSamples = 10_000;
 
-    private readonly Queue<(long At, long Offset)> _seen = new();
+    private readonly Queue<(long At, long Offset)> _samples = new();
     private long _syncedAt;
 
     /// <summary>Gets the lag in time; null until the standby has caught up for the first time.</summary>
@@ -22,21 +22,22 @@ internal sealed class ReplicationLag
     /// <param name="at">A <see cref="Stopwatch"/> timestamp from before the offsets were read.</param>
     /// <param name="active">The active region's offset.</param>
     /// <param name="standby">The standby's offset.</param>
-    public void Saw(long at, long active, long standby)
+    public void Record(long at, long active, long standby)
     {
-        _seen.Enqueue((at, active));
+        _samples.Enqueue((at, active));
         Bytes = Math.Max(0, active - standby);
-        while (_seen.TryPeek(out var oldest) && oldest.Offset <= standby)
+        while (_samples.TryPeek(out var oldest) && oldest.Offset <= standby)
         {
             _syncedAt = oldest.At;
-            _seen.Dequeue();
+            _samples.Dequeue();
         }
-        if (_seen.Count > MaxSamples)
+
+        if (_samples.Count > MaxSamples)
         {
-            _seen.Dequeue();
+            _samples.Dequeue();
         }
     }
 
     /// <summary>Discards the recorded offsets, because a new primary's offsets are not comparable with them.</summary>
-    public void Reset() => _seen.Clear();
+    public void Reset() => _samples.Clear();
 }

@@ -10,8 +10,10 @@ namespace AspireRedis.Regions;
 internal static class ReplicationTail
 {
     // These commands appear in the replication stream, but do not change data.
-    private static readonly HashSet<string> s_internal = new(StringComparer.OrdinalIgnoreCase) { "PING", "REPLCONF", "PUBLISH" };
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
+    private static readonly HashSet<string> s_commandsWithoutEffect =
+        new(StringComparer.OrdinalIgnoreCase) { "PING", "REPLCONF", "PUBLISH" };
+
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(30);
 
     /// <summary>Reads the commands between two offsets.</summary>
     /// <param name="server">The server.</param>
@@ -21,31 +23,39 @@ internal static class ReplicationTail
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="RegionException">The server's backlog no longer has these commands.</exception>
     public static async Task<IReadOnlyList<string[]>> ReadAsync(
-        NodeLink server, string id, long from, long through, CancellationToken cancellationToken)
+        NodeLink server,
+        string id,
+        long from,
+        long through,
+        CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(s_bound);
+        deadline.CancelAfter(s_timeout);
         var connection = await server.OpenAsync(deadline.Token).ConfigureAwait(false);
         await using var connectionScope = connection.ConfigureAwait(false);
         try
         {
             await connection.WriteAsync(deadline.Token, ["PSYNC", id, from]).ConfigureAwait(false);
-            var answer = await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false);
-            if (!answer.StartsWith("+CONTINUE", StringComparison.Ordinal))
+            var reply = await connection.ReadLineAsync(deadline.Token).ConfigureAwait(false);
+            if (!reply.StartsWith("+CONTINUE", StringComparison.Ordinal))
             {
-                throw new RegionException($"{server.Name} no longer has its writes from offset {from} on: {answer}");
+                throw new RegionException($"{server.Name} no longer has its writes from offset {from} on: {reply}");
             }
+
             var commands = new List<string[]>();
             var start = connection.Position;
             while (connection.Position - start < through - from + 1)
             {
-                commands.Add([.. ((object?[])(await connection.ReadAsync(deadline.Token).ConfigureAwait(false))!).Cast<string>()]);
+                var command = await connection.ReadAsync(deadline.Token).ConfigureAwait(false);
+                commands.Add([.. ((object?[])command!).Cast<string>()]);
             }
+
             return commands;
         }
         catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new TimeoutException($"{server.Name} did not send its writes from offset {from} on within {s_bound.TotalSeconds} s.", e);
+            throw new TimeoutException(
+                $"{server.Name} did not send its writes from offset {from} on within {s_timeout.TotalSeconds} s.", e);
         }
     }
 
@@ -62,40 +72,50 @@ internal static class ReplicationTail
         {
             isPermitted = IsDeletion(change);
         }
+
         var writes = new List<string[]>();
-        var open = new List<string[]>();
+
+        // The SELECT and MULTI commands that must precede the next write.
+        var context = new List<string[]>();
         foreach (var command in commands)
         {
             if (IsOf(command, "SELECT") || IsOf(command, "MULTI"))
             {
-                open.RemoveAll(o => IsOf(o, command[0]));
-                open.Add(command);
+                context.RemoveAll(o => IsOf(o, command[0]));
+                context.Add(command);
             }
             else if (IsOf(command, "EXEC"))
             {
                 // If MULTI is still in the list, the application wrote nothing in this transaction, so EXEC is omitted too.
-                if (open.RemoveAll(static o => IsOf(o, "MULTI")) == 0)
+                if (context.RemoveAll(static o => IsOf(o, "MULTI")) == 0)
                 {
                     writes.Add(command);
                 }
             }
             else if (command.Length > 1 && command[1].StartsWith(RegionPermit.Key, StringComparison.Ordinal))
             {
-                isPermitted = command[1] == RegionPermit.Key ? !IsDeletion(command) : isPermitted;
+                if (command[1] == RegionPermit.Key)
+                {
+                    isPermitted = !IsDeletion(command);
+                }
             }
-            else if (!s_internal.Contains(command[0]) && (isPermitted || !IsDeletion(command)))
+            else if (!s_commandsWithoutEffect.Contains(command[0]) && (isPermitted || !IsDeletion(command)))
             {
-                writes.AddRange(open);
-                open.Clear();
+                writes.AddRange(context);
+                context.Clear();
                 writes.Add(command);
             }
         }
+
         return writes;
     }
 
     /// <summary>Replays the writes on another primary.</summary>
     /// <exception cref="RedisServerException">The primary rejected a write, but has applied all earlier ones.</exception>
-    public static async Task ReplayAsync(NodeLink primary, IReadOnlyList<string[]> writes, CancellationToken cancellationToken)
+    public static async Task ReplayAsync(
+        NodeLink primary,
+        IReadOnlyList<string[]> writes,
+        CancellationToken cancellationToken)
     {
         // The writes contain SELECT and MULTI, which must not affect other commands.
         var connection = primary.Copy();
@@ -112,5 +132,6 @@ internal static class ReplicationTail
     /// </summary>
     public static bool IsDeletion(string[] command) => IsOf(command, "DEL") || IsOf(command, "UNLINK");
 
-    private static bool IsOf(string[] command, string name) => command[0].Equals(name, StringComparison.OrdinalIgnoreCase);
+    private static bool IsOf(string[] command, string name)
+        => command[0].Equals(name, StringComparison.OrdinalIgnoreCase);
 }

@@ -15,22 +15,24 @@ namespace AspireRedis.Regions;
 /// <param name="primary">The primary that receives the writes.</param>
 /// <param name="standby">The standby region.</param>
 /// <param name="timeout">The maximum time to wait for an acknowledgement.</param>
-internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition standby, TimeSpan timeout) : IStandbyAcknowledger
+internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition standby, TimeSpan timeout)
+    : IStandbyAcknowledger
 {
-    private const int MoreThanThereAre = 99;
-    private const int AskMilliseconds = 20;
+    private const int MoreReplicasThanExist = 99;
+    private const int WaitMilliseconds = 20;
 
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(5);
 
     private readonly Lock _lock = new();
     private readonly List<Waiter> _waiters = [];
     private readonly CancellationTokenSource _stopping = new();
     private Task? _running;
-    private DedicatedConnection? _looking;
-    private DedicatedConnection? _asking;
-    private Task? _asked;
+    private DedicatedConnection? _infoConnection;
+    private DedicatedConnection? _waitConnection;
+    private Task? _pendingWait;
 
-    public Task<bool> WaitAsync(CancellationToken cancellationToken) => WaitAsync(isAttachedOnly: false, cancellationToken);
+    public Task<bool> WaitAsync(CancellationToken cancellationToken)
+        => WaitAsync(isAttachedOnly: false, cancellationToken);
 
     public async Task EnsureAttachedAsync(CancellationToken cancellationToken)
     {
@@ -44,6 +46,7 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
             // Nothing has been written yet, so the outcome is known.
             throw new RedisUnavailableException(e.InnerException ?? e);
         }
+
         if (!isAttached)
         {
             throw new RedisUnavailableException(
@@ -59,6 +62,7 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
         {
             running = _running;
         }
+
         await (running ?? Task.CompletedTask).ConfigureAwait(false);
         await DisconnectAsync().ConfigureAwait(false);
         _stopping.Dispose();
@@ -73,6 +77,7 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
             _waiters.Add(waiter);
             _running ??= Background.Run(RunAsync);
         }
+
         return waiter.Completion.Task.WaitAsync(cancellationToken);
     }
 
@@ -80,7 +85,7 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
     {
         while (true)
         {
-            List<Waiter> asked;
+            List<Waiter> waiters;
             lock (_lock)
             {
                 if (_waiters.Count == 0)
@@ -88,96 +93,114 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
                     _running = null;
                     return;
                 }
+
                 // Excludes callers that arrive during the query, because their writes may be newer than its result.
-                asked = [.. _waiters];
+                waiters = [.. _waiters];
             }
+
             try
             {
                 _stopping.Token.ThrowIfCancellationRequested();
                 await ConnectAsync().ConfigureAwait(false);
-                var info = ReplicationInfo.Parse((string)(await _looking!.Database.ExecuteAsync("INFO", "replication")
-                    .ConfigureAwait(false))!);
-                if (!info.IsPrimary)
-                {
-                    throw new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed.");
-                }
-                Judge(asked, info);
-                if (_asked is not { IsCompleted: false })
-                {
-                    // The replicas report their offsets as soon as WAIT starts. Sending a second WAIT before the first one returns would
-                    // not be
-                    // faster.
-                    _asked = _asking!.Database.ExecuteAsync("WAIT", MoreThanThereAre, AskMilliseconds);
-                    _ = _asked.ContinueWith(static t => t.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted,
-                        TaskScheduler.Default);
-                }
-                await Task.Delay(s_look, _stopping.Token).ConfigureAwait(false);
+                CompleteWaiters(waiters, await ReadReplicationAsync().ConfigureAwait(false));
+                RequestOffsets();
+                await Task.Delay(s_pollInterval, _stopping.Token).ConfigureAwait(false);
             }
             catch (Exception e)
             {
-                foreach (var waiter in asked)
+                foreach (var waiter in waiters)
                 {
-                    End(waiter, w => w.Completion.TrySetException(_stopping.IsCancellationRequested
-                        ? new ObjectDisposedException(nameof(DurableWriter)) : new RedisOutcomeUnknownException(e)));
+                    Exception failure = _stopping.IsCancellationRequested
+                        ? new ObjectDisposedException(nameof(DurableWriter))
+                        : new RedisOutcomeUnknownException(e);
+                    Remove(waiter);
+                    waiter.Completion.TrySetException(failure);
                 }
+
                 await DisconnectAsync().ConfigureAwait(false);
             }
         }
     }
 
-    private void Judge(List<Waiter> asked, ReplicationInfo info)
+    private async Task<ReplicationInfo> ReadReplicationAsync()
     {
-        var followers = info.Replicas.Where(r => r is { IsOnline: true, Node: { } node } && standby.HasServer(node)).ToList();
-        var reached = followers.Count == 0 ? -1 : followers.Max(r => r.Offset);
-        foreach (var waiter in asked)
+        var reply = await _infoConnection!.Database.ExecuteAsync("INFO", "replication").ConfigureAwait(false);
+        var info = ReplicationInfo.Parse((string)reply!);
+        if (!info.IsPrimary)
+        {
+            throw new RedisConnectionException(
+                ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed.");
+        }
+
+        return info;
+    }
+
+    /// <summary>Makes the replicas report their offsets, which they do as soon as a <c>WAIT</c> starts.</summary>
+    private void RequestOffsets()
+    {
+        // Sending a second WAIT before the first one returns would not be faster.
+        if (_pendingWait is { IsCompleted: false })
+        {
+            return;
+        }
+
+        _pendingWait = _waitConnection!.Database.ExecuteAsync("WAIT", MoreReplicasThanExist, WaitMilliseconds);
+        _ = _pendingWait.ContinueWith(
+            static failed => failed.Exception,
+            CancellationToken.None,
+            TaskContinuationOptions.OnlyOnFaulted,
+            TaskScheduler.Default);
+    }
+
+    private void CompleteWaiters(List<Waiter> waiters, ReplicationInfo info)
+    {
+        // Null if no server in the standby region is attached.
+        var standbyOffset = info.InSync
+            .Where(replica => replica.Node is not null && standby.HasServer(replica.Node))
+            .Max(replica => (long?)replica.Offset);
+        foreach (var waiter in waiters)
         {
             waiter.Target ??= info.Offset;
-            if (waiter.IsAttachedOnly)
+            var isSatisfied = waiter.IsAttachedOnly ? standbyOffset is not null : standbyOffset >= waiter.Target;
+            if (isSatisfied || waiter.IsAttachedOnly || Stopwatch.GetElapsedTime(waiter.Since) > timeout)
             {
-                End(waiter, w => w.Completion.TrySetResult(followers.Count > 0));
-            }
-            else if (reached >= waiter.Target)
-            {
-                End(waiter, w => w.Completion.TrySetResult(true));
-            }
-            else if (Stopwatch.GetElapsedTime(waiter.Since) > timeout)
-            {
-                End(waiter, w => w.Completion.TrySetResult(false));
+                Remove(waiter);
+                waiter.Completion.TrySetResult(isSatisfied);
             }
         }
     }
 
-    private void End(Waiter waiter, Action<Waiter> end)
+    private void Remove(Waiter waiter)
     {
         lock (_lock)
         {
             _waiters.Remove(waiter);
         }
-        end(waiter);
     }
 
     private async Task ConnectAsync()
     {
-        if (_looking is { } looking && (!looking.IsConnected || !looking.Node.Equals(primary.EndPoint)))
+        if (_infoConnection is { } current && (!current.IsConnected || !current.Node.Equals(primary.EndPoint)))
         {
             await DisconnectAsync().ConfigureAwait(false);
         }
-        _looking ??= await primary.OpenDedicatedAsync("standby-positions", TimeSpan.FromSeconds(1), timeout, _stopping.Token)
-            .ConfigureAwait(false);
-        _asking ??= await primary.OpenDedicatedAsync("standby-questions", TimeSpan.FromSeconds(1), timeout, _stopping.Token)
-            .ConfigureAwait(false);
+
+        _infoConnection ??= await OpenAsync("standby-positions").ConfigureAwait(false);
+        _waitConnection ??= await OpenAsync("standby-questions").ConfigureAwait(false);
+
+        Task<DedicatedConnection> OpenAsync(string purpose)
+            => primary.OpenDedicatedAsync(purpose, TimeSpan.FromSeconds(1), timeout, _stopping.Token);
     }
 
     private async Task DisconnectAsync()
     {
-        var (looking, asking) = (_looking, _asking);
-        (_looking, _asking, _asked) = (null, null, null);
-        foreach (var connection in new[] { looking, asking })
+        DedicatedConnection?[] connections = [_infoConnection, _waitConnection];
+        _infoConnection = null;
+        _waitConnection = null;
+        _pendingWait = null;
+        foreach (var connection in connections.OfType<DedicatedConnection>())
         {
-            if (connection is not null)
-            {
-                await connection.DisposeAsync().ConfigureAwait(false);
-            }
+            await connection.DisposeAsync().ConfigureAwait(false);
         }
     }
 
@@ -187,7 +210,8 @@ internal sealed class StandbyAcknowledger(RedisPrimary primary, RegionDefinition
 
         public long Since { get; } = Stopwatch.GetTimestamp();
 
-        public TaskCompletionSource<bool> Completion { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource<bool> Completion { get; } =
+            new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         /// <summary>Gets or sets the offset that the standby must acknowledge; null until the primary has replied.</summary>
         public long? Target { get; set; }

@@ -14,7 +14,8 @@ internal sealed class ConfigurationWriter
         _text.Append(directive);
         foreach (var argument in arguments)
         {
-            _text.Append(' ').Append(Quote(Convert.ToString(argument, CultureInfo.InvariantCulture)!));
+            var value = Convert.ToString(argument, CultureInfo.InvariantCulture)!;
+            _text.Append(' ').Append(Quote(value));
         }
 
         _text.Append('\n');
@@ -49,6 +50,7 @@ internal sealed class ConfigurationWriter
             // Sentinels also need this setting, for their connections to servers and other Sentinels.
             Line("tls-replication", "yes");
         }
+
         Line("protected-mode", options.Login is null ? "no" : "yes");
         Line("daemonize", "no");
         Line("dir", dataDirectory);
@@ -58,16 +60,29 @@ internal sealed class ConfigurationWriter
         }
     }
 
-    public void Persistence(RedisPersistence persistence) => RawAll(persistence switch
+    public void Persistence(RedisPersistence persistence)
     {
-        RedisPersistence.None => ["save \"\"", "appendonly no"],
-        RedisPersistence.Rdb => ["save 3600 1 300 100 60 10000", "appendonly no"],
-        // If there is an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
-        _ => ["save 3600 1", "appendonly yes", $"appendfsync {(persistence == RedisPersistence.AofAlways ? "always" : "everysec")}"],
-    });
+        switch (persistence)
+        {
+            case RedisPersistence.None:
+                Raw("save \"\"");
+                Raw("appendonly no");
+                break;
+            case RedisPersistence.Rdb:
+                Raw("save 3600 1 300 100 60 10000");
+                Raw("appendonly no");
+                break;
+            default:
+                // With an append-only file, snapshots are only a second copy of the data, so one per hour is enough.
+                Raw("save 3600 1");
+                Raw("appendonly yes");
+                Line("appendfsync", persistence == RedisPersistence.AofAlways ? "always" : "everysec");
+                break;
+        }
+    }
 
     /// <summary>Adds the settings for replication and the memory limit.</summary>
-    public void CopiesAndMemory()
+    public void ReplicationAndMemory()
     {
         // By default, a primary waits 5 seconds for more replicas before it starts a full synchronization.
         Line("repl-diskless-sync-delay", 0);
@@ -89,6 +104,9 @@ internal sealed class ConfigurationWriter
             return value;
         }
 
-        return $"\"{value.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
+        var escaped = value
+            .Replace("\\", "\\\\", StringComparison.Ordinal)
+            .Replace("\"", "\\\"", StringComparison.Ordinal);
+        return $"\"{escaped}\"";
     }
 }

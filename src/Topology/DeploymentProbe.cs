@@ -17,49 +17,69 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
     /// <param name="token">The token to monitor for cancellation requests.</param>
     /// <param name="nodes">The nodes; null for all.</param>
     /// <returns>A report for each node; null for a node that does not respond.</returns>
-    public async Task<IReadOnlyDictionary<RedisNode, RedisNodeReport?>> ReportAsync(
-        CancellationToken token, IEnumerable<RedisNode>? nodes = null)
-        => (await Task.WhenAll((nodes ?? layout.Nodes).Select(n => TryReadAsync(n, token)))).ToDictionary(r => r.Node, r => r.Report);
+    public async Task<NodeReports> ReportAsync(CancellationToken token, IEnumerable<RedisNode>? nodes = null)
+    {
+        nodes ??= layout.Nodes;
+        var results = await Task.WhenAll(nodes.Select(node => TryReadAsync(node, token)));
+
+        var reports = new NodeReports();
+        foreach (var result in results)
+        {
+            reports[result.Node] = result.Report;
+            reports.FirstFailure ??= result.Failure;
+        }
+
+        return reports;
+    }
 
     /// <summary>Checks the whole deployment. Returns the first problem; null if the deployment is complete and healthy.</summary>
-    public async Task<string?> MissingAsync(CancellationToken token)
+    public async Task<string?> FindProblemAsync(CancellationToken token)
     {
-        var results = await Task.WhenAll(layout.Nodes.Select(n => TryReadAsync(n, token)));
-        return FirstOf(results.Select(r => r.Failure)) ?? Missing(results.ToDictionary(r => r.Node, r => r.Report!));
+        var reports = await ReportAsync(token);
+        return reports.FirstFailure ?? FindProblem(reports);
     }
 
     /// <summary>Checks one node, which must respond. A replica must also be in sync. Returns the problem; null if there is none.</summary>
-    public async Task<string?> MissingAsync(RedisNode node, CancellationToken token)
+    public async Task<string?> FindProblemAsync(RedisNode node, CancellationToken token)
     {
-        var (_, report, failure) = await TryReadAsync(node, token);
-        return failure ?? Unlinked(node, report!);
+        var reports = await ReportAsync(token, [node]);
+        return reports.FirstFailure ?? FindLinkProblem(node, reports[node]!);
     }
 
-    protected static string? FirstOf(IEnumerable<string?> problems) => problems.FirstOrDefault(problem => problem is not null);
+    protected static string? FindLinkProblem(RedisNode node, RedisNodeReport report)
+    {
+        if (report.Server is { IsLinked: false })
+        {
+            return $"{node.Name} is not in sync with its primary {report.Primary}";
+        }
 
-    protected static string? Unlinked(RedisNode node, RedisNodeReport report)
-        => report.Server is { IsLinked: false } ? $"{node.Name} is not in sync with its primary {report.Primary}" : null;
+        return null;
+    }
 
     /// <summary>Returns the first problem of a deployment whose nodes all respond; null if there is none.</summary>
-    protected abstract string? Missing(IReadOnlyDictionary<RedisNode, RedisNodeReport> reports);
+    protected abstract string? FindProblem(NodeReports reports);
 
     /// <summary>Reads the state of one node.</summary>
     protected abstract Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token);
 
-    protected NodeLink LinkTo(RedisNode node, TimeSpan? timeout = null) => AddressOf(node).Link(layout.Login, layout.Tls, timeout);
+    protected NodeLink LinkTo(RedisNode node, TimeSpan? timeout = null)
+        => AddressOf(node).Link(layout.Login, layout.Tls, timeout);
 
     private RedisAddress AddressOf(RedisNode node) => reachedAt?.Invoke(node) ?? node.Address;
 
-    private async Task<(RedisNode Node, RedisNodeReport? Report, string? Failure)> TryReadAsync(RedisNode node, CancellationToken token)
+    private async Task<ReadResult> TryReadAsync(RedisNode node, CancellationToken token)
     {
         await using var link = LinkTo(node);
         try
         {
-            return (node, await ReadAsync(node, link, token), null);
+            var report = await ReadAsync(node, link, token);
+            return new ReadResult(node, report, null);
         }
         catch (Exception e) when (!token.IsCancellationRequested && e.IsRedisError())
         {
-            return (node, null, $"{node.Name} does not respond: {e.Message}");
+            return new ReadResult(node, null, $"{node.Name} does not respond: {e.Message}");
         }
     }
+
+    private sealed record ReadResult(RedisNode Node, RedisNodeReport? Report, string? Failure);
 }

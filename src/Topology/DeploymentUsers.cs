@@ -12,14 +12,19 @@ internal sealed class DeploymentUsers(string secret)
 {
     // HELLO and AUTH are not in the list, because they need no permission.
     private const string SentinelOnServers =
-        "&* +multi +slaveof +ping +exec +subscribe +config|rewrite +role +publish +info +client|setname +client|kill +script|kill";
+        "&* +multi +slaveof +ping +exec +subscribe +config|rewrite +role +publish +info +client|setname +client|kill"
+        + " +script|kill";
 
     private const string SentinelOnSentinels = "&* +ping +publish +client|setname +sentinel|is-master-down-by-addr";
 
     private readonly byte[] _secret = Encoding.UTF8.GetBytes(secret);
 
     /// <summary>Returns a user's password: 32 hexadecimal digits.</summary>
-    public string PasswordOf(string user) => Convert.ToHexStringLower(HMACSHA256.HashData(_secret, Encoding.UTF8.GetBytes(user)))[..32];
+    public string PasswordOf(string user)
+    {
+        var hash = HMACSHA256.HashData(_secret, Encoding.UTF8.GetBytes(user));
+        return Convert.ToHexStringLower(hash)[..32];
+    }
 
     public RedisLogin LoginOf(string user) => new(user, PasswordOf(user));
 
@@ -33,9 +38,15 @@ internal sealed class DeploymentUsers(string secret)
 
     /// <summary>Returns the <c>user</c> lines for <c>sentinel.conf</c>. Sentinels and servers have separate users.</summary>
     public IEnumerable<string> OnSentinels(IEnumerable<RedisUser> services) =>
-        [Line(RedisRegionUsers.Sentinel, SentinelOnSentinels), .. services.Select(s => Line(s.Name, s.SentinelRules))];
+    [
+        Line(RedisRegionUsers.Sentinel, SentinelOnSentinels),
+        .. services.Select(s => Line(s.Name, s.SentinelRules)),
+    ];
 
     /// <summary>Returns the <c>user</c> line for one user. The line contains only a hash of the password.</summary>
     public string Line(string user, string rules)
-        => $"user {user} on #{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(PasswordOf(user))))} {rules}";
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(PasswordOf(user)));
+        return $"user {user} on #{Convert.ToHexStringLower(hash)} {rules}";
+    }
 }

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Sockets;
 using System.Threading.Channels;
 
@@ -10,22 +9,23 @@ internal sealed class LinkedConnection(RegionLink link, Socket client, RedisAddr
     private const int BufferSize = 64 * 1024;
 
     // The maximum number of buffers in transit. The limit is high enough for 100 MB/s with a latency of 160 ms.
-    private const int Window = 256;
+    private const int MaxBuffersInTransit = 256;
 
     /// <summary>Forwards data until one side closes the connection or the link is disposed. Never throws.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
         // Returns to the caller immediately, because the caller holds a lock.
         await Task.Yield();
-        using var one = client;
-        using var other = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        using var clientScope = client;
+        using var server = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         client.NoDelay = true;
+        server.NoDelay = true;
         try
         {
-            await link.PassAsync(Environment.TickCount64, 0, ended.Token);
-            await other.ConnectAsync(new IPEndPoint(IPAddress.Parse(target.Host), target.Port), ended.Token);
-            await Task.WhenAll(PassAsync(client, other, ended), PassAsync(other, client, ended));
+            await link.WaitForArrivalAsync(Environment.TickCount64, 0, ended.Token);
+            await server.ConnectAsync(target.EndPoint, ended.Token);
+            await Task.WhenAll(ForwardAsync(client, server, ended), ForwardAsync(server, client, ended));
         }
         catch (Exception e) when (e is SocketException or OperationCanceledException)
         {
@@ -33,10 +33,10 @@ internal sealed class LinkedConnection(RegionLink link, Socket client, RedisAddr
         }
     }
 
-    private async Task PassAsync(Socket from, Socket to, CancellationTokenSource ended)
+    private async Task ForwardAsync(Socket from, Socket to, CancellationTokenSource ended)
     {
-        var underWay = Channel.CreateBounded<(long SentAt, byte[] Bytes)>(Window);
-        var sending = SendAsync(underWay.Reader, to, ended);
+        var inTransit = Channel.CreateBounded<Packet>(MaxBuffersInTransit);
+        var sending = SendAsync(inTransit.Reader, to, ended);
         var buffer = new byte[BufferSize];
         try
         {
@@ -44,34 +44,37 @@ internal sealed class LinkedConnection(RegionLink link, Socket client, RedisAddr
             do
             {
                 count = await from.ReceiveAsync(buffer, ended.Token);
-                await underWay.Writer.WriteAsync((Environment.TickCount64, buffer.AsSpan(0, count).ToArray()), ended.Token);
+                var packet = new Packet(Environment.TickCount64, buffer[..count]);
+                await inTransit.Writer.WriteAsync(packet, ended.Token);
             }
             while (count > 0);
         }
         catch (SocketException)
         {
             // One side has reset the connection. While the link is cut, the other side must not notice the reset.
-            await link.PassAsync(Environment.TickCount64, 0, ended.Token);
+            await link.WaitForArrivalAsync(Environment.TickCount64, 0, ended.Token);
             await ended.CancelAsync();
         }
         finally
         {
-            underWay.Writer.TryComplete();
+            inTransit.Writer.TryComplete();
         }
+
         await sending;
     }
 
-    private async Task SendAsync(ChannelReader<(long SentAt, byte[] Bytes)> underWay, Socket to, CancellationTokenSource ended)
+    private async Task SendAsync(ChannelReader<Packet> inTransit, Socket to, CancellationTokenSource ended)
     {
         try
         {
-            await foreach (var (sentAt, bytes) in underWay.ReadAllAsync(ended.Token))
+            await foreach (var (sentAt, bytes) in inTransit.ReadAllAsync(ended.Token))
             {
-                await link.PassAsync(sentAt, bytes.Length, ended.Token);
+                await link.WaitForArrivalAsync(sentAt, bytes.Length, ended.Token);
                 if (bytes.Length == 0)
                 {
                     to.Shutdown(SocketShutdown.Send);
                 }
+
                 for (var sent = 0; sent < bytes.Length;)
                 {
                     sent += await to.SendAsync(bytes.AsMemory(sent), ended.Token);
@@ -84,4 +87,7 @@ internal sealed class LinkedConnection(RegionLink link, Socket client, RedisAddr
             throw;
         }
     }
+
+    /// <summary>Data in transit. No data means that the sender has closed its side.</summary>
+    private sealed record Packet(long SentAt, byte[] Bytes);
 }

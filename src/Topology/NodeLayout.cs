@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using AspireRedis.Hosting;
 
@@ -11,7 +10,7 @@ namespace AspireRedis.Topology;
 /// </remarks>
 internal abstract class NodeLayout
 {
-    private const string User = "user ";
+    private const string UserPrefix = "user ";
 
     private readonly RedisNodeOptions _options;
 
@@ -20,11 +19,19 @@ internal abstract class NodeLayout
     /// <param name="place">Returns the address for a node with the given name and role.</param>
     /// <exception cref="ArgumentException">An address is invalid, or two nodes have the same address.</exception>
     protected NodeLayout(
-        RedisNodeOptions options, IEnumerable<(string Name, RedisRole Role)> names, Func<string, RedisRole, RedisAddress> place)
+        RedisNodeOptions options,
+        IEnumerable<(string Name, RedisRole Role)> names,
+        Func<string, RedisRole, RedisAddress> place)
     {
         _options = options;
-        Nodes = [.. names.Select(node => (node, Address: place(node.Name, node.Role)))
-            .Select(placed => new RedisNode(placed.node.Name, placed.node.Role, placed.Address.Host, placed.Address.Port))];
+        var nodes = new List<RedisNode>();
+        foreach (var (name, role) in names)
+        {
+            var address = place(name, role);
+            nodes.Add(new RedisNode(name, role, address.Host, address.Port));
+        }
+
+        Nodes = nodes;
         RequireDistinct([.. Nodes.Select(n => n.Address)]);
     }
 
@@ -44,20 +51,32 @@ internal abstract class NodeLayout
     public static string DirectoryOf(RedisNode node, string root) => Path.Combine(Path.GetFullPath(root), node.Name);
 
     public static string ConfigurationPath(RedisNode node, string root)
-        => Path.Combine(DirectoryOf(node, root), node.Role == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf");
+    {
+        var file = node.Role == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf";
+        return Path.Combine(DirectoryOf(node, root), file);
+    }
 
     /// <summary>Returns the arguments for <c>redis-server</c> to start a node.</summary>
     public static IReadOnlyList<string> Arguments(RedisNode node, string root)
-        => node.Role == RedisRole.Sentinel ? [ConfigurationPath(node, root), "--sentinel"] : [ConfigurationPath(node, root)];
+    {
+        var path = ConfigurationPath(node, root);
+        return node.Role == RedisRole.Sentinel ? [path, "--sentinel"] : [path];
+    }
 
     /// <summary>Returns the node at an address that another node reports; null if there is none.</summary>
     public RedisNode? NodeAt(EndPoint? address) => Nodes.FirstOrDefault(n => n.Address.EndPoint.Equals(address));
 
     /// <summary>Returns the connection string for one of the <see cref="RedisNodeOptions.ServiceUsers"/>.</summary>
     /// <exception cref="ArgumentException">The user does not exist.</exception>
-    public string ConnectionStringAs(string user) => _options.ServiceUsers.Any(u => u.Name == user)
-        ? ConnectionStringFor(_options.CommonUsers!.LoginOf(user))
-        : throw new ArgumentException($"There is no user '{user}'. Add it with WithUser.", nameof(user));
+    public string ConnectionStringAs(string user)
+    {
+        if (!_options.ServiceUsers.Any(u => u.Name == user))
+        {
+            throw new ArgumentException($"There is no user '{user}'. Add it with WithUser.", nameof(user));
+        }
+
+        return ConnectionStringFor(_options.CommonUsers!.LoginOf(user));
+    }
 
     /// <summary>Returns the connection string with the given credentials. Pass null to omit them.</summary>
     public abstract string ConnectionStringFor(RedisLogin? login);
@@ -71,7 +90,13 @@ internal abstract class NodeLayout
     public abstract string ConfigurationText(RedisNode node, string dataDirectory);
 
     /// <summary>Creates the directories and configuration files of all nodes.</summary>
-    public void WriteConfiguration(string root) => Nodes.ToList().ForEach(node => WriteConfiguration(node, root));
+    public void WriteConfiguration(string root)
+    {
+        foreach (var node in Nodes)
+        {
+            WriteConfiguration(node, root);
+        }
+    }
 
     /// <summary>
     /// Creates a node's directory and configuration file. If the file exists, only its users are replaced, because Redis may have rewritten
@@ -83,53 +108,45 @@ internal abstract class NodeLayout
     /// <exception cref="IOException">The directory or the file cannot be written.</exception>
     public void WriteConfiguration(RedisNode node, string root)
     {
+        // The file can contain a password. Redis recreates the file with default permissions, so the directory must protect it.
         var directory = DirectoryOf(node, root);
-        if (OperatingSystem.IsWindows())
-        {
-            Directory.CreateDirectory(directory);
-        }
-        else
-        {
-            // The file can contain a password. Redis recreates the file with default permissions, so the directory must protect it.
-            Directory.CreateDirectory(directory, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
-        }
+        PrivateFiles.CreateDirectory(directory);
 
         var path = ConfigurationPath(node, root);
-        if (File.Exists(path))
+        var text = ConfigurationText(node, directory);
+        if (!File.Exists(path))
         {
-            var port = string.Create(CultureInfo.InvariantCulture, $"{(Tls is null ? "port" : "tls-port")} {node.Port}");
-            if (!File.ReadLines(path).Contains(port))
-            {
-                throw new InvalidOperationException(
-                    $"The existing file {path} does not contain '{port}'. The port of {node.Name} or its TLS setting has changed. "
-                    + "Use the previous values, or delete the directory.");
-            }
-
-            var users = ConfigurationText(node, directory).Split('\n').Where(l => l.StartsWith(User, StringComparison.Ordinal));
-            var others = File.ReadLines(path).Where(l => !l.StartsWith(User, StringComparison.Ordinal));
-            Replace(path, string.Join('\n', [.. others, .. users, ""]));
+            PrivateFiles.Replace(path, text);
             return;
         }
 
-        Replace(path, ConfigurationText(node, directory));
+        var existing = File.ReadAllLines(path);
+        var port = Tls is null ? $"port {node.Port}" : $"tls-port {node.Port}";
+        if (!existing.Contains(port))
+        {
+            throw new InvalidOperationException(
+                $"The existing file {path} does not contain '{port}'. "
+                + $"The port of {node.Name} or its TLS setting has changed. "
+                + "Use the previous values, or delete the directory.");
+        }
+
+        var users = text.Split('\n').Where(IsUser);
+        var otherLines = existing.Where(line => !IsUser(line));
+        PrivateFiles.Replace(path, string.Join('\n', [.. otherLines, .. users, ""]));
     }
 
     protected static void RequireDistinct(List<RedisAddress> addresses)
     {
-        if (addresses.Exists(a => !IPAddress.TryParse(a.Host, out _) || a.Port is < 1 or > 65535 || addresses.Count(b => b == a) > 1))
+        var areValid = addresses.TrueForAll(a => IPAddress.TryParse(a.Host, out _) && a.Port is >= 1 and <= 65535);
+        if (!areValid || addresses.Distinct().Count() < addresses.Count)
         {
-            throw new ArgumentException($"Each node needs an IP address and its own valid ports: {string.Join(", ", addresses)}.");
+            throw new ArgumentException(
+                $"Each node needs an IP address and its own valid ports: {string.Join(", ", addresses)}.");
         }
     }
 
     protected string ListOf(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
         => $"{string.Join(',', nodes.Select(n => n.Address))}{settings}{login?.Suffix}{Tls?.Suffix}";
 
-    /// <summary>Replaces a file atomically, so that a crash never leaves an incomplete file.</summary>
-    private static void Replace(string path, string text)
-    {
-        var temporary = path + ".new";
-        File.WriteAllText(temporary, text);
-        File.Move(temporary, path, overwrite: true);
-    }
+    private static bool IsUser(string line) => line.StartsWith(UserPrefix, StringComparison.Ordinal);
 }

@@ -14,7 +14,7 @@ internal static class PortAllocator
     public const int MinPort = 10000;
     public const int MaxPort = 14999;
 
-    private static readonly Lock s_gate = new();
+    private static readonly Lock s_lock = new();
 
     // A port must stay reserved while its server is down, so the process also binds the UDP port with the same number. The operating system
     // frees the UDP port when the process ends, even after a crash.
@@ -24,7 +24,7 @@ internal static class PortAllocator
     /// <exception cref="InvalidOperationException">No free port was found.</exception>
     public static int Next()
     {
-        lock (s_gate)
+        lock (s_lock)
         {
             for (var attempt = 0; attempt < 1000; attempt++)
             {
@@ -45,7 +45,7 @@ internal static class PortAllocator
     /// <exception cref="InvalidOperationException">No free port was found.</exception>
     public static int Next(int preferred)
     {
-        lock (s_gate)
+        lock (s_lock)
         {
             if (IsFree(preferred) && Reserve(preferred))
             {
@@ -79,7 +79,10 @@ internal static class PortAllocator
             return false;
         }
 
-        var reservation = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp) { ExclusiveAddressUse = true };
+        var reservation = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp)
+        {
+            ExclusiveAddressUse = true,
+        };
         try
         {
             reservation.Bind(new IPEndPoint(IPAddress.Loopback, port));

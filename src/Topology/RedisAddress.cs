@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using AspireRedis.Coordination.Connection;
 using StackExchange.Redis;
@@ -20,14 +19,20 @@ internal readonly record struct RedisAddress(string Host, int Port)
     {
         var options = new ConfigurationOptions
         {
-            User = login?.User, Password = login?.Password, Ssl = tls is not null,
+            User = login?.User,
+            Password = login?.Password,
+            Ssl = tls is not null,
             SslClientAuthenticationOptions = host => tls!.Client.OptionsFor(tls.HostName ?? host),
         };
         return new(EndPoint, EndPoint, options, timeout ?? TimeSpan.FromSeconds(5));
     }
 
     /// <summary>Connects to the node at this address, runs one command, and disconnects.</summary>
-    public async Task<object?> ExecuteAsync(RedisLogin? login, RedisTls? tls, CancellationToken token, params object[] command)
+    public async Task<object?> ExecuteAsync(
+        RedisLogin? login,
+        RedisTls? tls,
+        CancellationToken token,
+        params object[] command)
     {
         await using var link = Link(login, tls);
         return await link.ExecuteAsync(token, command);
@@ -35,6 +40,9 @@ internal readonly record struct RedisAddress(string Host, int Port)
 
     /// <summary>Returns the address in the format of a connection string.</summary>
     /// <returns><c>host:port</c>, with brackets around an IPv6 address.</returns>
-    public override string ToString() =>
-        string.Create(CultureInfo.InvariantCulture, $"{(Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host)}:{Port}");
+    public override string ToString()
+    {
+        var isIPv6 = Host.Contains(':', StringComparison.Ordinal);
+        return isIPv6 ? $"[{Host}]:{Port}" : $"{Host}:{Port}";
+    }
 }

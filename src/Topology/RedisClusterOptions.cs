@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
@@ -30,13 +29,22 @@ public sealed record RedisClusterOptions : RedisNodeOptions
     internal override void Validate()
     {
         base.Validate();
-        Require(Primaries >= 3, nameof(Primaries), "must be at least 3, because a majority of the primaries must agree to a failover");
-        Require(Primaries <= RedisClusterTopology.SlotCount, nameof(Primaries), "must not be greater than the number of slots");
-        Require(SpareShards is >= 0 and <= RedisClusterTopology.SlotCount, nameof(SpareShards),
+        Require(
+            Primaries >= 3,
+            nameof(Primaries),
+            "must be at least 3, because a majority of the primaries must agree to a failover");
+        Require(
+            Primaries <= RedisClusterTopology.SlotCount,
+            nameof(Primaries),
+            "must not be greater than the number of slots");
+        Require(
+            SpareShards is >= 0 and <= RedisClusterTopology.SlotCount,
+            nameof(SpareShards),
             "must not be negative or greater than the number of slots");
         Require(ReplicasPerPrimary >= 0, nameof(ReplicasPerPrimary), "must not be negative");
-        Require(NodeTimeout >= MinimumNodeTimeout && NodeTimeout.TotalMilliseconds <= int.MaxValue, nameof(NodeTimeout),
-            string.Create(CultureInfo.InvariantCulture,
-                $"must be at least {MinimumNodeTimeout.TotalMilliseconds:0} ms and at most {int.MaxValue} ms"));
+        Require(
+            NodeTimeout >= MinimumNodeTimeout && NodeTimeout.TotalMilliseconds <= int.MaxValue,
+            nameof(NodeTimeout),
+            $"must be at least {MinimumNodeTimeout.TotalMilliseconds:0} ms and at most {int.MaxValue} ms");
     }
 }

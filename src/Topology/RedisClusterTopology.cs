@@ -10,12 +10,16 @@ internal sealed class RedisClusterTopology : NodeLayout
 
     private readonly Dictionary<RedisNode, int> _busPorts;
 
-    private RedisClusterTopology(RedisClusterOptions options, Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort)
+    private RedisClusterTopology(
+        RedisClusterOptions options,
+        Func<string, RedisRole, RedisAddress> place,
+        Func<string, int> busPort)
         : base(options, RedisNodeNames.Of(options), place)
     {
         Options = options;
         _busPorts = Nodes.ToDictionary(n => n, n => busPort(n.Name));
-        RequireDistinct([.. Nodes.SelectMany(n => new[] { n.Address, new RedisAddress(n.Host, BusPortOf(n)) })]);
+        var busAddresses = Nodes.Select(n => new RedisAddress(n.Host, BusPortOf(n)));
+        RequireDistinct([.. Nodes.Select(n => n.Address), .. busAddresses]);
     }
 
     public RedisClusterOptions Options { get; }
@@ -32,7 +36,13 @@ internal sealed class RedisClusterTopology : NodeLayout
     /// <summary>Creates a cluster on free ports of one host, two for each node. Does not start nodes or write files.</summary>
     /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
     public static RedisClusterTopology Create(RedisClusterOptions? options = null)
-        => Create(options ??= new(), (_, _) => new RedisAddress(options.Host, PortAllocator.Next()), _ => PortAllocator.Next());
+    {
+        options ??= new();
+        return Create(
+            options,
+            place: (_, _) => new RedisAddress(options.Host, PortAllocator.Next()),
+            busPort: _ => PortAllocator.Next());
+    }
 
     /// <summary>Creates a cluster in which each node has its own address.</summary>
     /// <param name="options">The options.</param>
@@ -40,7 +50,9 @@ internal sealed class RedisClusterTopology : NodeLayout
     /// <param name="busPort">Returns the cluster bus port for a node with the given name. Called after <paramref name="place"/>.</param>
     /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
     public static RedisClusterTopology Create(
-        RedisClusterOptions options, Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort)
+        RedisClusterOptions options,
+        Func<string, RedisRole, RedisAddress> place,
+        Func<string, int> busPort)
     {
         options.Validate();
         return new RedisClusterTopology(options, place, busPort);
@@ -55,7 +67,15 @@ internal sealed class RedisClusterTopology : NodeLayout
     public int BusPortOf(RedisNode node) => _busPorts[node];
 
     /// <summary>Returns the initial primary of a replica; null for a primary.</summary>
-    public RedisNode? PrimaryOf(RedisNode node) => node.Role == RedisRole.Primary ? null : Nodes.First(n => ShardOf(n) == ShardOf(node));
+    public RedisNode? PrimaryOf(RedisNode node)
+    {
+        if (node.Role == RedisRole.Primary)
+        {
+            return null;
+        }
+
+        return Nodes.First(n => ShardOf(n) == ShardOf(node));
+    }
 
     /// <summary>Returns the initial replicas of a primary.</summary>
     public IReadOnlyList<RedisNode> ReplicasOf(RedisNode primary) => [.. Nodes.Where(n => PrimaryOf(n) == primary)];
@@ -66,8 +86,14 @@ internal sealed class RedisClusterTopology : NodeLayout
     public RedisSlotRange SlotsOf(RedisNode primary)
     {
         var index = Primaries.ToList().IndexOf(primary);
-        return index < 0 ? throw new ArgumentException($"{primary} is not one of the {nameof(Primaries)} of this cluster.", nameof(primary))
-            : new(index * SlotCount / Primaries.Count, ((index + 1) * SlotCount / Primaries.Count) - 1);
+        if (index < 0)
+        {
+            throw new ArgumentException($"{primary} is not one of the Primaries of this cluster.", nameof(primary));
+        }
+
+        var first = index * SlotCount / Primaries.Count;
+        var firstOfNext = (index + 1) * SlotCount / Primaries.Count;
+        return new RedisSlotRange(first, firstOfNext - 1);
     }
 
     public override string ConfigurationText(RedisNode node, string dataDirectory)
@@ -97,7 +123,7 @@ internal sealed class RedisClusterTopology : NodeLayout
         // Otherwise, a replica could move to another shard and leave its own shard without a replica.
         text.Line("cluster-allow-replica-migration", "no");
         text.Persistence(Options.Persistence);
-        text.CopiesAndMemory();
+        text.ReplicationAndMemory();
         text.RawAll(Options.ServerSettings);
         return text.ToString();
     }

@@ -30,6 +30,8 @@ public abstract record RedisNodeOptions
     /// <summary>Gets additional Redis users, for example one for each service.</summary>
     internal IReadOnlyList<RedisUser> ServiceUsers { get; init; } = [];
 
+    internal bool HasAppendOnlyFile => Persistence is RedisPersistence.AofEverySecond or RedisPersistence.AofAlways;
+
     /// <summary>Gets the administrator's credentials; null if there is no password.</summary>
     internal virtual RedisLogin? Login => Password is { } password ? new(null, password) : null;
 
@@ -40,12 +42,21 @@ public abstract record RedisNodeOptions
     internal virtual void Validate()
     {
         Require(Enum.IsDefined(Persistence), nameof(Persistence), "has an unknown value");
-        Require(IPAddress.TryParse(Host, out _), nameof(Host), "must be an IP address, because the nodes do not resolve host names");
+        Require(
+            IPAddress.TryParse(Host, out _),
+            nameof(Host),
+            "must be an IP address, because the nodes do not resolve host names");
         Require(Bind is null || IsLine(Bind), nameof(Bind), "must be a single line that is not empty");
-        Require(Password is null || (Password.Length > 0 && !Password.Any(c => c == ',' || char.IsWhiteSpace(c) || char.IsControl(c))),
-            nameof(Password), "must not be empty or contain white space or commas, because it is part of connection strings");
-        Require(RedisUser.Complaint(ServiceUsers) is null, nameof(ServiceUsers), RedisUser.Complaint(ServiceUsers) ?? "");
-        Require(ServiceUsers.Count == 0 || CommonUsers is not null, nameof(ServiceUsers),
+        Require(
+            Password is null || IsPassword(Password),
+            nameof(Password),
+            "must not be empty or contain white space or commas, because it is part of connection strings");
+
+        var userProblem = RedisUser.FindProblem(ServiceUsers);
+        Require(userProblem is null, nameof(ServiceUsers), userProblem!);
+        Require(
+            ServiceUsers.Count == 0 || CommonUsers is not null,
+            nameof(ServiceUsers),
             "require a password, because their own passwords are derived from it");
         Tls?.Validate(nameof(Tls));
         RequireLines(ServerSettings, nameof(ServerSettings));
@@ -54,13 +65,15 @@ public abstract record RedisNodeOptions
     private protected static void RequireLines(IReadOnlyList<string>? lines, string option) =>
         Require(lines is not null && lines.All(IsLine), option, "must contain only single lines that are not empty");
 
-    private protected static void Require(bool condition, string option, string complaint)
+    private protected static void Require(bool condition, string option, string requirement)
     {
         if (!condition)
         {
-            throw new ArgumentException($"{option} {complaint}.", option);
+            throw new ArgumentException($"{option} {requirement}.", option);
         }
     }
 
     private static bool IsLine(string? line) => !string.IsNullOrWhiteSpace(line) && !line.Any(char.IsControl);
+
+    private static bool IsPassword(string text) => IsLine(text) && !text.Any(c => c == ',' || char.IsWhiteSpace(c));
 }

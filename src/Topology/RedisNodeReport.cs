@@ -37,5 +37,6 @@ internal sealed record RedisNodeReport
     public long ConfigEpoch => Sentinel?.Epoch ?? Cluster?.Self.Epoch ?? 0;
 
     /// <summary>Gets the slots that a cluster node claims; null outside a cluster.</summary>
-    public IReadOnlyList<RedisSlotRange>? Slots => Cluster?.Self.Slots.Select(r => new RedisSlotRange(r.First, r.Last)).ToList();
+    public IReadOnlyList<RedisSlotRange>? Slots
+        => Cluster?.Self.Slots.Select(r => new RedisSlotRange(r.First, r.Last)).ToList();
 }

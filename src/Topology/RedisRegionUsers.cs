@@ -33,9 +33,7 @@ internal sealed class RedisRegionUsers
     /// <summary>The minimum length of the secret: 16 characters.</summary>
     public const int MinimumSecretLength = 16;
 
-    private readonly DeploymentUsers _users;
-
-    private RedisRegionUsers(string secret) => _users = new DeploymentUsers(secret);
+    private RedisRegionUsers(string secret) => Common = new DeploymentUsers(secret);
 
     /// <summary>Creates the users of a region from a secret.</summary>
     /// <param name="secret">
@@ -44,8 +42,13 @@ internal sealed class RedisRegionUsers
     /// <exception cref="ArgumentException">The secret is too short.</exception>
     public static RedisRegionUsers FromSecret(string secret)
     {
-        return secret.Length >= MinimumSecretLength ? new RedisRegionUsers(secret)
-            : throw new ArgumentException($"The secret of a region must have at least {MinimumSecretLength} characters.", nameof(secret));
+        if (secret.Length < MinimumSecretLength)
+        {
+            throw new ArgumentException(
+                $"The secret of a region must have at least {MinimumSecretLength} characters.", nameof(secret));
+        }
+
+        return new RedisRegionUsers(secret);
     }
 
     /// <summary>Creates the users of a region from a new random secret.</summary>
@@ -54,10 +57,10 @@ internal sealed class RedisRegionUsers
     /// <summary>Returns the password of a user.</summary>
     /// <param name="user">The name of the user, such as <see cref="Application"/>.</param>
     /// <returns>32 hexadecimal digits.</returns>
-    public string PasswordOf(string user) => _users.PasswordOf(user);
+    public string PasswordOf(string user) => Common.PasswordOf(user);
 
     /// <summary>Gets the users that also exist in deployments without regions.</summary>
-    public DeploymentUsers Common => _users;
+    public DeploymentUsers Common { get; }
 
     /// <summary>Returns the <c>user</c> lines for <c>redis.conf</c> that <see cref="Common"/> does not contain.</summary>
     public IEnumerable<string> OnServers() =>
@@ -65,11 +68,15 @@ internal sealed class RedisRegionUsers
         // Nobody can log in as this user, but it needs all permissions, because Redis replays the append-only file as this user. Without
         // them, Redis 7.0.15 silently skipped every transaction, and every script with more than one write.
         "user default off ~* &* +@all",
-        _users.Line(Control, "~* &* +@all"),
-        _users.Line(Application, "~* &* +@all -@dangerous +info +role"),
+        Common.Line(Control, "~* &* +@all"),
+        Common.Line(Application, "~* &* +@all -@dangerous +info +role"),
     ];
 
     /// <summary>Returns the <c>user</c> lines for <c>sentinel.conf</c> that <see cref="Common"/> does not contain.</summary>
     public IEnumerable<string> OnSentinels() =>
-        ["user default off", _users.Line(Control, "~* &* +@all"), _users.Line(Application, RedisUser.FollowingRules)];
+    [
+        "user default off",
+        Common.Line(Control, "~* &* +@all"),
+        Common.Line(Application, RedisUser.FollowingRules),
+    ];
 }

@@ -42,8 +42,28 @@ internal sealed record RedisTls(string CertificateFile, string KeyFile, string C
 
     /// <summary>Gets the settings as a suffix for a connection string, with a leading comma.</summary>
     public string Suffix
-        => ",ssl=true" + (IsTrustedAlready ? "" : $",sslCaFile={CaFile}") + (HostName is null ? "" : $",sslHost={HostName}")
-            + (RequiresClientCertificate ? $",sslCertificateFile={CertificateFile},sslKeyFile={KeyFile}" : "");
+    {
+        get
+        {
+            var suffix = ",ssl=true";
+            if (!IsTrustedAlready)
+            {
+                suffix += $",sslCaFile={CaFile}";
+            }
+
+            if (HostName is not null)
+            {
+                suffix += $",sslHost={HostName}";
+            }
+
+            if (RequiresClientCertificate)
+            {
+                suffix += $",sslCertificateFile={CertificateFile},sslKeyFile={KeyFile}";
+            }
+
+            return suffix;
+        }
+    }
 
     /// <summary>Gets the files that a client needs.</summary>
     public TlsFiles Client => RequiresClientCertificate ? new(CaFile, CertificateFile, KeyFile) : new(CaFile);

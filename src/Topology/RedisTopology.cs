@@ -6,7 +6,10 @@ namespace AspireRedis.Topology;
 internal sealed class RedisTopology : NodeLayout
 {
     private RedisTopology(RedisTopologyOptions options, Func<string, RedisRole, RedisAddress> place)
-        : base(options, RedisNodeNames.Of(options), place) => Options = options;
+        : base(options, RedisNodeNames.Of(options), place)
+    {
+        Options = options;
+    }
 
     public RedisTopologyOptions Options { get; }
 
@@ -25,7 +28,8 @@ internal sealed class RedisTopology : NodeLayout
     /// <summary>Gets the independent servers for Redlock: <c>lock-1</c>, ...</summary>
     public IReadOnlyList<RedisNode> LockNodes => [.. Nodes.Where(n => n.Role == RedisRole.LockNode)];
 
-    public override string ConnectionString => ConnectionStringFor(Options.Users?.Common.LoginOf(RedisRegionUsers.Application) ?? Login);
+    public override string ConnectionString
+        => ConnectionStringFor(Options.Users?.Common.LoginOf(RedisRegionUsers.Application) ?? Login);
 
     /// <summary>Gets the connection string for administrators. In a region, its user is <see cref="RedisRegionUsers.Control"/>.</summary>
     public string ControlConnectionString => ConnectionStringFor(Login);
@@ -44,7 +48,11 @@ internal sealed class RedisTopology : NodeLayout
     /// <param name="firstPort">The first of consecutive ports; null for any free ports.</param>
     /// <exception cref="ArgumentException">An option or a port is invalid.</exception>
     public static RedisTopology Create(RedisTopologyOptions? options = null, int? firstPort = null)
-        => Create(options ??= new(), (_, _) => new RedisAddress(options.Host, firstPort++ ?? PortAllocator.Next()));
+    {
+        options ??= new();
+        var nextPort = firstPort;
+        return Create(options, (_, _) => new RedisAddress(options.Host, nextPort++ ?? PortAllocator.Next()));
+    }
 
     /// <summary>Creates a topology in which each node has its own address, for example for containers.</summary>
     /// <param name="options">The options.</param>
@@ -57,25 +65,33 @@ internal sealed class RedisTopology : NodeLayout
     }
 
     public override string ConnectionStringFor(RedisLogin? login)
-        => Sentinels.Count > 0 ? ListOf(Sentinels, $",serviceName={Options.ServiceName}", login) : ListOf(Servers, "", login);
+    {
+        if (Sentinels.Count == 0)
+        {
+            return ListOf(Servers, "", login);
+        }
+
+        return ListOf(Sentinels, $",serviceName={Options.ServiceName}", login);
+    }
 
     public override string ConfigurationText(RedisNode node, string dataDirectory)
     {
         var text = new ConfigurationWriter();
         text.Node(node, Options, dataDirectory);
+        var isSentinel = node.Role == RedisRole.Sentinel;
         if (Options.Users is { } region)
         {
-            text.RawAll(node.Role == RedisRole.Sentinel ? region.OnSentinels() : region.OnServers());
+            text.RawAll(isSentinel ? region.OnSentinels() : region.OnServers());
         }
 
         if (Options.CommonUsers is { } users)
         {
-            text.RawAll(node.Role == RedisRole.Sentinel ? users.OnSentinels(Options.ServiceUsers) : users.OnServers(Options.ServiceUsers));
+            text.RawAll(isSentinel ? users.OnSentinels(Options.ServiceUsers) : users.OnServers(Options.ServiceUsers));
         }
 
-        if (node.Role == RedisRole.Sentinel)
+        if (isSentinel)
         {
-            Sentinel(text, node);
+            WriteSentinel(text, node);
             text.RawAll(Options.SentinelSettings);
         }
         else if (node.Role == RedisRole.LockNode)
@@ -86,8 +102,8 @@ internal sealed class RedisTopology : NodeLayout
         else
         {
             text.Persistence(Options.Persistence);
-            Times(text);
-            Replication(text, node);
+            WriteTimestamps(text);
+            WriteReplication(text, node);
             text.RawAll(Options.ServerSettings);
         }
 
@@ -97,17 +113,17 @@ internal sealed class RedisTopology : NodeLayout
     /// <summary>
     /// Adds timestamps to the append-only file. A failback uses them to find the writes that a lost region did not replicate.
     /// </summary>
-    private void Times(ConfigurationWriter text)
+    private void WriteTimestamps(ConfigurationWriter text)
     {
-        if (Options.Users is not null && Options.Persistence is RedisPersistence.AofEverySecond or RedisPersistence.AofAlways)
+        if (Options.Users is not null && Options.HasAppendOnlyFile)
         {
             text.Line("aof-timestamp-enabled", "yes");
         }
     }
 
-    private void Replication(ConfigurationWriter text, RedisNode node)
+    private void WriteReplication(ConfigurationWriter text, RedisNode node)
     {
-        text.CopiesAndMemory();
+        text.ReplicationAndMemory();
         text.Line("replica-announce-ip", node.Host);
         text.Line("replica-announce-port", node.Port);
         if (Options.CommonUsers is { } users)
@@ -134,7 +150,7 @@ internal sealed class RedisTopology : NodeLayout
         }
     }
 
-    private void Sentinel(ConfigurationWriter text, RedisNode node)
+    private void WriteSentinel(ConfigurationWriter text, RedisNode node)
     {
         var name = Options.ServiceName;
         // With host names, Sentinel would record an empty name if a container was killed and its name no longer resolves.

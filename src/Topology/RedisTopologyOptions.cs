@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Hosting;
@@ -9,7 +8,7 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
     /// <summary>The minimum of <see cref="DownAfter"/>: 1.5 seconds.</summary>
     public static readonly TimeSpan MinimumDownAfter = TimeSpan.FromMilliseconds(1500);
 
-    private static readonly TimeSpan s_usualFailoverTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_defaultFailoverTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
     /// Gets the name that the Sentinels use for the primary. The name can contain letters, digits, <c>.</c>, <c>-</c> and <c>_</c>. Default
@@ -74,7 +73,7 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
 
     /// <summary>Gets the effective failover timeout: <see cref="FailoverTimeout"/>, or its default if it is null.</summary>
     internal TimeSpan EffectiveFailoverTimeout => FailoverTimeout
-        ?? (DownAfter > s_usualFailoverTimeout ? DownAfter : s_usualFailoverTimeout);
+        ?? (DownAfter > s_defaultFailoverTimeout ? DownAfter : s_defaultFailoverTimeout);
 
     internal override RedisLogin? Login => Users?.Common.LoginOf(RedisRegionUsers.Control) ?? base.Login;
 
@@ -87,28 +86,61 @@ public sealed record RedisTopologyOptions : RedisNodeOptions
         Require(Replicas >= 0, nameof(Replicas), "must not be negative");
         Require(Sentinels >= 0, nameof(Sentinels), "must not be negative");
         Require(LockNodes >= 0, nameof(LockNodes), "must not be negative");
-        Require(Quorum is null || Sentinels > 0, nameof(Quorum), "requires Sentinels");
-        Require(Quorum is null || (Quorum >= 1 && Quorum <= Sentinels), nameof(Quorum),
-            $"must be between 1 and the number of Sentinels ({Sentinels})");
-        Require(DownAfter >= MinimumDownAfter, nameof(DownAfter),
-            $"must be at least {Milliseconds(MinimumDownAfter)} ms, but is {Milliseconds(DownAfter)} ms. "
-            + "Shorter times cause unnecessary failovers, which lose acknowledged writes");
-        Require(EffectiveFailoverTimeout >= DownAfter, nameof(FailoverTimeout), "must not be shorter than DownAfter");
-        Require(DownAfter.TotalMilliseconds <= int.MaxValue, nameof(DownAfter), $"must be at most {int.MaxValue} ms");
-        Require(EffectiveFailoverTimeout.TotalMilliseconds <= int.MaxValue, nameof(FailoverTimeout), $"must be at most {int.MaxValue} ms");
-        Require(Enum.IsDefined(LockNodePersistence ?? Persistence), nameof(LockNodePersistence), "has an unknown value");
-        Require(Users is null || Password is null, nameof(Password), $"must be null if {nameof(Users)} is set");
-        Require(Users is null || (Sentinels > 0 && LockNodes == 0), nameof(Users),
-            "require Sentinels and no lock nodes. Put the witnesses of the regions into a deployment of their own");
-        Require(Standby is null || Users is not null, nameof(Standby),
-            $"requires {nameof(Users)}. Otherwise, the Sentinels of the active region could reconfigure the standby");
-        Require(Standby?.Users is null || !ReferenceEquals(Standby.Users, Users), nameof(Standby),
-            "must have the users of the active region, not those of this one");
+        ValidateFailover();
+        Require(
+            Enum.IsDefined(LockNodePersistence ?? Persistence),
+            nameof(LockNodePersistence),
+            "has an unknown value");
+        ValidateRegion();
         RequireLines(SentinelSettings, nameof(SentinelSettings));
         RequireLines(LockNodeSettings, nameof(LockNodeSettings));
     }
 
-    private static string Milliseconds(TimeSpan time) => time.TotalMilliseconds.ToString("0", CultureInfo.InvariantCulture);
+    private void ValidateFailover()
+    {
+        if (Quorum is not null)
+        {
+            Require(Sentinels > 0, nameof(Quorum), "requires Sentinels");
+            Require(
+                Quorum >= 1 && Quorum <= Sentinels,
+                nameof(Quorum),
+                $"must be between 1 and the number of Sentinels ({Sentinels})");
+        }
+
+        Require(
+            DownAfter >= MinimumDownAfter,
+            nameof(DownAfter),
+            $"must be at least {MinimumDownAfter.TotalMilliseconds:0} ms, but is {DownAfter.TotalMilliseconds:0} ms. "
+            + "Shorter times cause unnecessary failovers, which lose acknowledged writes");
+        Require(EffectiveFailoverTimeout >= DownAfter, nameof(FailoverTimeout), "must not be shorter than DownAfter");
+        Require(DownAfter.TotalMilliseconds <= int.MaxValue, nameof(DownAfter), $"must be at most {int.MaxValue} ms");
+        Require(
+            EffectiveFailoverTimeout.TotalMilliseconds <= int.MaxValue,
+            nameof(FailoverTimeout),
+            $"must be at most {int.MaxValue} ms");
+    }
+
+    private void ValidateRegion()
+    {
+        if (Users is null)
+        {
+            Require(
+                Standby is null,
+                nameof(Standby),
+                $"requires {nameof(Users)}. Otherwise, the Sentinels of the active region could reconfigure the standby");
+            return;
+        }
+
+        Require(Password is null, nameof(Password), $"must be null if {nameof(Users)} is set");
+        Require(
+            Sentinels > 0 && LockNodes == 0,
+            nameof(Users),
+            "require Sentinels and no lock nodes. Put the witnesses of the regions into a deployment of their own");
+        Require(
+            Standby?.Users != Users,
+            nameof(Standby),
+            "must have the users of the active region, not those of this one");
+    }
 
     private static bool IsServiceName(string? name) =>
         !string.IsNullOrEmpty(name) && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_');

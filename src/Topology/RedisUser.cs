@@ -16,11 +16,17 @@ internal sealed record RedisUser(string Name, string Rules)
 {
     /// <summary>The permissions that a client needs on Sentinels to find the primary and to follow failovers.</summary>
     public const string FollowingRules =
-        "&* +ping +info +client|id +client|setname +psubscribe +punsubscribe +sentinel|get-master-addr-by-name +sentinel|master"
-        + " +sentinel|myid +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum";
+        "&* +ping +info +client|id +client|setname +psubscribe +punsubscribe +sentinel|get-master-addr-by-name"
+        + " +sentinel|master +sentinel|myid +sentinel|replicas +sentinel|sentinels +sentinel|ckquorum";
 
-    private static readonly string[] s_reserved =
-        ["default", RedisRegionUsers.Control, RedisRegionUsers.Application, RedisRegionUsers.Replication, RedisRegionUsers.Sentinel];
+    private static readonly string[] s_reservedNames =
+    [
+        "default",
+        RedisRegionUsers.Control,
+        RedisRegionUsers.Application,
+        RedisRegionUsers.Replication,
+        RedisRegionUsers.Sentinel,
+    ];
 
     /// <summary>
     /// Gets the permissions on Sentinels, in the same format. By default, a client can find the primary and follow failovers.
@@ -28,20 +34,49 @@ internal sealed record RedisUser(string Name, string Rules)
     public string SentinelRules { get; init; } = FollowingRules;
 
     /// <summary>Returns the first problem in a list of users, as the end of a sentence; null if there is none.</summary>
-    public static string? Complaint(IReadOnlyList<RedisUser>? users)
-        => users is null || users.Any(u => u is null) ? "must not be null"
-            : users.FirstOrDefault(u => string.IsNullOrEmpty(u.Name)
-                || !u.Name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_')) is { } unnamed
-                ? $"must have names with only letters, digits, '-' and '_'. Correct the name '{unnamed.Name}'"
-            : users.FirstOrDefault(u => s_reserved.Contains(u.Name)) is { } reserved
-                ? $"must not contain the reserved name '{reserved.Name}'"
-            : users.GroupBy(u => u.Name, StringComparer.Ordinal).FirstOrDefault(g => g.Count() > 1) is { } twice
-                ? $"must not contain '{twice.Key}' twice"
-            : users.FirstOrDefault(u => !AreRules(u.Rules) || !AreRules(u.SentinelRules)) is { } wrong
-                ? $"must have rules on a single line, without passwords, 'on' and 'off'. Correct those of '{wrong.Name}'"
-            : null;
+    public static string? FindProblem(IReadOnlyList<RedisUser>? users)
+    {
+        if (users is null || users.Any(user => user is null))
+        {
+            return "must not be null";
+        }
 
-    private static bool AreRules(string? rules) => !string.IsNullOrWhiteSpace(rules) && !rules.Any(char.IsControl)
-        && !rules.Split(' ').Any(r => r is "nopass" or "resetpass" or "reset" or "on" or "off" || r.StartsWith('>') || r.StartsWith('#')
-            || r.StartsWith('<') || r.StartsWith('!'));
+        var names = new HashSet<string>();
+        foreach (var user in users)
+        {
+            if (!IsValidName(user.Name))
+            {
+                return $"must have names with only letters, digits, '-' and '_'. Correct the name '{user.Name}'";
+            }
+
+            if (s_reservedNames.Contains(user.Name))
+            {
+                return $"must not contain the reserved name '{user.Name}'";
+            }
+
+            if (!names.Add(user.Name))
+            {
+                return $"must not contain '{user.Name}' twice";
+            }
+
+            if (!AreValidRules(user.Rules) || !AreValidRules(user.SentinelRules))
+            {
+                return "must have rules on a single line, without passwords, 'on' and 'off'. "
+                    + $"Correct those of '{user.Name}'";
+            }
+        }
+
+        return null;
+    }
+
+    private static bool IsValidName(string? name)
+        => !string.IsNullOrEmpty(name) && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_');
+
+    private static bool AreValidRules(string? rules)
+        => !string.IsNullOrWhiteSpace(rules)
+            && !rules.Any(char.IsControl)
+            && !rules.Split(' ').Any(ChangesLogin);
+
+    private static bool ChangesLogin(string rule)
+        => rule is "nopass" or "resetpass" or "reset" or "on" or "off" or ['>' or '#' or '<' or '!', ..];
 }

@@ -50,6 +50,7 @@ internal sealed class RegionLink : IAsyncDisposable
             {
                 return known.At;
             }
+
             var at = new RedisAddress(host, PortAllocator.Next());
             var listener = new TcpListener(IPAddress.Parse(host), at.Port);
             listener.Start();
@@ -74,8 +75,10 @@ internal sealed class RegionLink : IAsyncDisposable
         TaskCompletionSource? cut;
         lock (_lock)
         {
-            (cut, _cut) = (_cut, null);
+            cut = _cut;
+            _cut = null;
         }
+
         cut?.TrySetResult();
     }
 
@@ -89,19 +92,22 @@ internal sealed class RegionLink : IAsyncDisposable
             {
                 return;
             }
+
             _stopping.Cancel();
             foreach (var (_, listener) in _targets.Values)
             {
                 listener.Dispose();
             }
+
             connections = [.. _connections];
         }
+
         await Task.WhenAll(connections);
         _stopping.Dispose();
     }
 
     /// <summary>Waits until data that was sent at the given time can arrive, depending on latency, bandwidth and cuts.</summary>
-    internal async ValueTask PassAsync(long sentAt, int bytes, CancellationToken cancellationToken)
+    internal async ValueTask WaitForArrivalAsync(long sentAt, int bytes, CancellationToken cancellationToken)
     {
         var arrival = sentAt + (long)Latency.TotalMilliseconds;
         if (bytes > 0 && BytesPerSecond is { } rate)
@@ -112,10 +118,13 @@ internal sealed class RegionLink : IAsyncDisposable
                 arrival = Math.Max(arrival, _freeAt);
             }
         }
-        if (arrival - Environment.TickCount64 is > 0 and var left)
+
+        var delay = arrival - Environment.TickCount64;
+        if (delay > 0)
         {
-            await Task.Delay(TimeSpan.FromMilliseconds(left), cancellationToken);
+            await Task.Delay(TimeSpan.FromMilliseconds(delay), cancellationToken);
         }
+
         while (true)
         {
             Task? cut;
@@ -123,10 +132,12 @@ internal sealed class RegionLink : IAsyncDisposable
             {
                 cut = _cut?.Task;
             }
+
             if (cut is null)
             {
                 return;
             }
+
             await cut.WaitAsync(cancellationToken);
         }
     }
@@ -150,20 +161,21 @@ internal sealed class RegionLink : IAsyncDisposable
                 // The client disconnected before its connection was accepted.
                 continue;
             }
+
             lock (_lock)
             {
                 var connection = new LinkedConnection(this, client, target).RunAsync(_stopping.Token);
                 _connections.Add(connection);
-                _ = connection.ContinueWith(
-                    ended =>
-                    {
-                        lock (_lock)
-                        {
-                            _connections.Remove(ended);
-                        }
-                    },
-                    TaskScheduler.Default);
+                _ = connection.ContinueWith(Remove, TaskScheduler.Default);
             }
+        }
+    }
+
+    private void Remove(Task connection)
+    {
+        lock (_lock)
+        {
+            _connections.Remove(connection);
         }
     }
 }

@@ -1,4 +1,3 @@
-using System.Globalization;
 using AspireRedis.Hosting;
 
 namespace AspireRedis.Topology;
@@ -20,35 +19,57 @@ internal static class RegionSettings
     /// </param>
     /// <param name="user">The Redis user of a service; null for <see cref="RedisRegionUsers.Application"/>.</param>
     public static IEnumerable<(string Name, string Value)> Of(
-        string region, IReadOnlyList<(string Name, RedisTopology Topology, string? EndpointMap)> regions,
-        string witnesses, Func<RedisAddress, RedisAddress> link, bool control, string? user = null)
+        string region,
+        IReadOnlyList<(string Name, RedisTopology Topology, string? EndpointMap)> regions,
+        string witnesses,
+        Func<RedisAddress, RedisAddress> link,
+        bool control,
+        string? user = null)
     {
         yield return ($"{Section}:Name", region);
         if (control)
         {
             yield return ($"{Section}:Witnesses", witnesses);
         }
+
         var index = 0;
         foreach (var (name, topology, endpointMap) in regions)
         {
-            var at = string.Create(CultureInfo.InvariantCulture, $"{Section}:Regions:{index++}");
-            yield return ($"{at}:Name", name);
-            yield return ($"{at}:ConnectionString", control ? topology.ControlConnectionString
-                : name == region ? (user is null ? topology.ConnectionString : topology.ConnectionStringAs(user))
-                : topology.ConnectionStringFor(null));
-            yield return ($"{at}:Servers", string.Join(',', topology.Servers.Select(s => s.Address)));
+            var prefix = $"{Section}:Regions:{index++}";
+            yield return ($"{prefix}:Name", name);
+            yield return ($"{prefix}:ConnectionString", ConnectionStringOf(name, topology));
+            yield return ($"{prefix}:Servers", string.Join(',', topology.Servers.Select(s => s.Address)));
             if (endpointMap is not null)
             {
-                yield return ($"{at}:EndpointMap", endpointMap);
+                yield return ($"{prefix}:EndpointMap", endpointMap);
             }
+
             if (control)
             {
-                yield return ($"{at}:ReplicationUser", RedisRegionUsers.Replication);
-                yield return ($"{at}:ReplicationPassword", topology.ReplicationPassword!);
+                yield return ($"{prefix}:ReplicationUser", RedisRegionUsers.Replication);
+                yield return ($"{prefix}:ReplicationPassword", topology.ReplicationPassword!);
+
                 // The links are one value instead of a section, because the key of a section cannot contain the colon in an address.
-                yield return ($"{at}:Link", string.Join(',', topology.Nodes.Where(n => n.Role != RedisRole.LockNode)
-                    .Select(n => $"{n.Address}={link(n.Address)}")));
+                var links = topology.Nodes
+                    .Where(n => n.Role != RedisRole.LockNode)
+                    .Select(n => $"{n.Address}={link(n.Address)}");
+                yield return ($"{prefix}:Link", string.Join(',', links));
             }
+        }
+
+        string ConnectionStringOf(string name, RedisTopology topology)
+        {
+            if (control)
+            {
+                return topology.ControlConnectionString;
+            }
+
+            if (name != region)
+            {
+                return topology.ConnectionStringFor(login: null);
+            }
+
+            return user is null ? topology.ConnectionString : topology.ConnectionStringAs(user);
         }
     }
 }

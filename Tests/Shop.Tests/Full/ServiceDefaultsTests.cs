@@ -188,7 +188,7 @@ public sealed class StandbyAnswerTests(RedisFixture redis) : IClassFixture<Redis
             },
         });
         // On a busy machine, the server may not answer the first request in time.
-        await Eventually.TrueAsync(async () => (await region.LookAsync()).ActiveRegion == "us", "the monitor knows the active region");
+        await Eventually.TrueAsync(async () => (await region.RefreshAsync()).ActiveRegion == "us", "the monitor knows the active region");
         await using var app = ServiceDefaultsTests.Build(a =>
         {
             a.MapPost("/orders", () => "changed").AllowAnonymous();
