@@ -11,17 +11,22 @@ namespace AspireRedis.DistributedLock;
 /// <param name="leases">The provider of exclusive locks.</param>
 /// <param name="sharedLeases">The provider of reader-writer locks.</param>
 /// <param name="semaphores">The provider of semaphores.</param>
-public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseProvider sharedLeases, ISemaphoreProvider semaphores)
+public sealed class DistributedLockProvider(
+    ILeaseProvider leases,
+    ISharedLeaseProvider sharedLeases,
+    ISemaphoreProvider semaphores)
     : IDistributedLockProvider, IDistributedReaderWriterLockProvider, IDistributedSemaphoreProvider
 {
     /// <summary>Creates a lock. This does not acquire it.</summary>
     /// <param name="name">The name of the lock.</param>
-    public IDistributedLock CreateLock(string name) => new LeaseLock(name, leases, 1);
+    public IDistributedLock CreateLock(string name) => new LeaseLock(name, leases);
 
     /// <summary>Creates a reader-writer lock. This does not acquire it.</summary>
     /// <param name="name">The name of the lock.</param>
     public IDistributedReaderWriterLock CreateReaderWriterLock(string name)
-        => new LeaseReaderWriterLock(new LeaseLock(name, sharedLeases.Shared, 1), new LeaseLock(name, sharedLeases.Exclusive, 1));
+        => new LeaseReaderWriterLock(
+            new LeaseLock(name, sharedLeases.Shared),
+            new LeaseLock(name, sharedLeases.Exclusive));
 
     /// <summary>Creates a semaphore. This does not acquire it.</summary>
     /// <param name="name">The name of the semaphore.</param>
@@ -33,32 +38,53 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
     public IDistributedSemaphore CreateSemaphore(string name, int maxCount)
         => new LeaseLock(name, semaphores.WithPermits(Math.Min(maxCount, SemaphoreProvider.MaxPermits)), maxCount);
 
-    private sealed class LeaseLock(string name, ILeaseProvider leases, int maxCount) : IDistributedLock, IDistributedSemaphore
+    private sealed class LeaseLock(string name, ILeaseProvider leases, int maxCount = 1)
+        : IDistributedLock, IDistributedSemaphore
     {
         public string Name { get; } = name ?? throw new ArgumentNullException(nameof(name));
 
         public int MaxCount => maxCount;
 
         public ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
-            TimeSpan timeout = default, CancellationToken cancellationToken = default)
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
             => ToHandleAsync(leases.TryAcquireAsync(Name, Options(timeout), cancellationToken));
 
         public ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
-            TimeSpan? timeout = null, CancellationToken cancellationToken = default)
-            => ToHandleAsync(leases.AcquireAsync(Name, Options(timeout ?? Timeout.InfiniteTimeSpan), cancellationToken)!)!;
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
+        {
+            var options = Options(timeout ?? Timeout.InfiniteTimeSpan);
+            return ToHandleAsync(leases.AcquireAsync(Name, options, cancellationToken)!)!;
+        }
 
-        public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default)
+        public IDistributedSynchronizationHandle? TryAcquire(
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
             => TryAcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
 
-        public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default)
+        public IDistributedSynchronizationHandle Acquire(
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
             => AcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
 
         // DistributedLock accepts this range, and throws at the call instead of in the task.
         private static LeaseOptions Options(TimeSpan timeout)
-            => timeout == Timeout.InfiniteTimeSpan || (timeout >= TimeSpan.Zero && timeout <= TimeSpan.FromMilliseconds(int.MaxValue))
-                ? new() { WaitTimeout = timeout, UseNameAsKey = true }
-                : throw new ArgumentOutOfRangeException(
-                    nameof(timeout), timeout, "The timeout must be between zero and int.MaxValue ms, or Timeout.InfiniteTimeSpan.");
+        {
+            if (timeout != Timeout.InfiniteTimeSpan && timeout.TotalMilliseconds is < 0 or > int.MaxValue)
+            {
+                throw new ArgumentOutOfRangeException(
+                    nameof(timeout),
+                    timeout,
+                    "The timeout must be between zero and int.MaxValue ms, or Timeout.InfiniteTimeSpan.");
+            }
+
+            return new LeaseOptions
+            {
+                WaitTimeout = timeout,
+                UseNameAsKey = true,
+            };
+        }
 
         private static async ValueTask<IDistributedSynchronizationHandle?> ToHandleAsync(Task<ILease?> acquiring)
         {
@@ -79,28 +105,44 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
         public string Name => read.Name;
 
         public ValueTask<IDistributedSynchronizationHandle?> TryAcquireReadLockAsync(
-            TimeSpan timeout = default, CancellationToken cancellationToken = default) => read.TryAcquireAsync(timeout, cancellationToken);
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
+            => read.TryAcquireAsync(timeout, cancellationToken);
 
         public ValueTask<IDistributedSynchronizationHandle> AcquireReadLockAsync(
-            TimeSpan? timeout = null, CancellationToken cancellationToken = default) => read.AcquireAsync(timeout, cancellationToken);
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
+            => read.AcquireAsync(timeout, cancellationToken);
 
         public IDistributedSynchronizationHandle? TryAcquireReadLock(
-            TimeSpan timeout = default, CancellationToken cancellationToken = default) => read.TryAcquire(timeout, cancellationToken);
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
+            => read.TryAcquire(timeout, cancellationToken);
 
         public IDistributedSynchronizationHandle AcquireReadLock(
-            TimeSpan? timeout = null, CancellationToken cancellationToken = default) => read.Acquire(timeout, cancellationToken);
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
+            => read.Acquire(timeout, cancellationToken);
 
         public ValueTask<IDistributedSynchronizationHandle?> TryAcquireWriteLockAsync(
-            TimeSpan timeout = default, CancellationToken cancellationToken = default) => write.TryAcquireAsync(timeout, cancellationToken);
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
+            => write.TryAcquireAsync(timeout, cancellationToken);
 
         public ValueTask<IDistributedSynchronizationHandle> AcquireWriteLockAsync(
-            TimeSpan? timeout = null, CancellationToken cancellationToken = default) => write.AcquireAsync(timeout, cancellationToken);
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
+            => write.AcquireAsync(timeout, cancellationToken);
 
         public IDistributedSynchronizationHandle? TryAcquireWriteLock(
-            TimeSpan timeout = default, CancellationToken cancellationToken = default) => write.TryAcquire(timeout, cancellationToken);
+            TimeSpan timeout = default,
+            CancellationToken cancellationToken = default)
+            => write.TryAcquire(timeout, cancellationToken);
 
         public IDistributedSynchronizationHandle AcquireWriteLock(
-            TimeSpan? timeout = null, CancellationToken cancellationToken = default) => write.Acquire(timeout, cancellationToken);
+            TimeSpan? timeout = null,
+            CancellationToken cancellationToken = default)
+            => write.Acquire(timeout, cancellationToken);
     }
 
     private sealed class Handle(ILease lease) : IDistributedSynchronizationHandle
@@ -119,6 +161,7 @@ public sealed class DistributedLockProvider(ILeaseProvider leases, ISharedLeaseP
 
         public void Dispose() => DisposeAsync().AsTask().GetAwaiter().GetResult();
 
-        public ValueTask DisposeAsync() => Interlocked.Exchange(ref _lease, null)?.DisposeAsync() ?? ValueTask.CompletedTask;
+        public ValueTask DisposeAsync()
+            => Interlocked.Exchange(ref _lease, null)?.DisposeAsync() ?? ValueTask.CompletedTask;
     }
 }

@@ -18,11 +18,13 @@ internal static class NodeRuntimes
     public static INodeRuntime Create(IDistributedApplicationBuilder builder, string deploymentName)
     {
         var mode = RedisModeSetting.Read(builder.Configuration);
-        if (builder.ExecutionContext.IsPublishMode || mode == RedisMode.Container
+        if (builder.ExecutionContext.IsPublishMode
+            || mode == RedisMode.Container
             || (mode == RedisMode.Auto && ContainerEngine.Find(builder.Configuration) is not null))
         {
             return new ContainerRuntime(builder.Configuration);
         }
+
         try
         {
             return new ProcessRuntime(deploymentName, RedisServerBinary.Find());

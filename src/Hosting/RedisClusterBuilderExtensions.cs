@@ -26,7 +26,8 @@ public static class RedisClusterBuilderExtensions
     /// <exception cref="InvalidOperationException">
     /// The value of <c>Redis:Mode</c> is invalid, or there is neither a container engine nor <c>redis-server</c>.
     /// </exception>
-    public static IResourceBuilder<RedisClusterResource> AddRedisCluster(this IDistributedApplicationBuilder builder,
+    public static IResourceBuilder<RedisClusterResource> AddRedisCluster(
+        this IDistributedApplicationBuilder builder,
         [ResourceName] string name)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -42,7 +43,9 @@ public static class RedisClusterBuilderExtensions
     /// <param name="count">The number of primaries; at least 3.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The number is less than 3 or greater than the number of slots.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithPrimaries(this IResourceBuilder<RedisClusterResource> builder, int count)
+    public static IResourceBuilder<RedisClusterResource> WithPrimaries(
+        this IResourceBuilder<RedisClusterResource> builder,
+        int count)
         => builder.WithCluster(o => o with { Primaries = count });
 
     /// <summary>Sets the number of replicas per primary. Default 1.</summary>
@@ -50,7 +53,9 @@ public static class RedisClusterBuilderExtensions
     /// <param name="count">The number of replicas. With only one, durable writes to a shard fail while its replica is unavailable.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The number is negative.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithReplicas(this IResourceBuilder<RedisClusterResource> builder, int count)
+    public static IResourceBuilder<RedisClusterResource> WithReplicas(
+        this IResourceBuilder<RedisClusterResource> builder,
+        int count)
         => builder.WithCluster(o => o with { ReplicasPerPrimary = count });
 
     /// <summary>
@@ -61,7 +66,9 @@ public static class RedisClusterBuilderExtensions
     /// <param name="count">The number of additional shards.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The number is negative or greater than the number of slots.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithSpareShards(this IResourceBuilder<RedisClusterResource> builder, int count)
+    public static IResourceBuilder<RedisClusterResource> WithSpareShards(
+        this IResourceBuilder<RedisClusterResource> builder,
+        int count)
         => builder.WithCluster(o => o with { SpareShards = count });
 
     /// <summary>Sets the time after which the other nodes consider an unresponsive node failed. Default 2 seconds.</summary>
@@ -69,7 +76,8 @@ public static class RedisClusterBuilderExtensions
     /// <param name="timeout">The time; at least <see cref="RedisClusterOptions.MinimumNodeTimeout"/>.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The time is too short.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithNodeTimeout(this IResourceBuilder<RedisClusterResource> builder,
+    public static IResourceBuilder<RedisClusterResource> WithNodeTimeout(
+        this IResourceBuilder<RedisClusterResource> builder,
         TimeSpan timeout)
         => builder.WithCluster(o => o with { NodeTimeout = timeout });
 
@@ -78,7 +86,8 @@ public static class RedisClusterBuilderExtensions
     /// <param name="change">Receives the current options and returns the new ones.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
-    public static IResourceBuilder<RedisClusterResource> WithCluster(this IResourceBuilder<RedisClusterResource> builder,
+    public static IResourceBuilder<RedisClusterResource> WithCluster(
+        this IResourceBuilder<RedisClusterResource> builder,
         Func<RedisClusterOptions, RedisClusterOptions> change)
     {
         ArgumentNullException.ThrowIfNull(builder);

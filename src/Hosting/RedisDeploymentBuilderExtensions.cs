@@ -13,7 +13,8 @@ public static class RedisDeploymentBuilderExtensions
     /// <param name="change">Receives the current options and returns the new ones.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
-    public static IResourceBuilder<T> WithTopology<T>(this IResourceBuilder<T> builder,
+    public static IResourceBuilder<T> WithTopology<T>(
+        this IResourceBuilder<T> builder,
         Func<RedisTopologyOptions, RedisTopologyOptions> change)
         where T : RedisTopologyResource
     {
@@ -46,14 +47,17 @@ public static class RedisDeploymentBuilderExtensions
     /// parameter <c>NAME-password</c>.
     /// </param>
     /// <returns>The same builder.</returns>
-    public static IResourceBuilder<T> WithPassword<T>(this IResourceBuilder<T> builder,
+    public static IResourceBuilder<T> WithPassword<T>(
+        this IResourceBuilder<T> builder,
         IResourceBuilder<ParameterResource>? password = null)
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
         builder.Resource.PasswordParameter = password?.Resource
-            ?? ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(builder.ApplicationBuilder,
-            $"{builder.Resource.Name}-password", special: false);
+            ?? ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
+                builder.ApplicationBuilder,
+                $"{builder.Resource.Name}-password",
+                special: false);
         return builder;
     }
 
@@ -76,16 +80,24 @@ public static class RedisDeploymentBuilderExtensions
         if (builder.Resource.UserSecret is null)
         {
             throw new InvalidOperationException(
-                $"{builder.Resource.Name} has no password. Call WithPassword first, because the passwords of users are derived from it.");
+                $"{builder.Resource.Name} has no password. "
+                + "Call WithPassword first, because the passwords of users are derived from it.");
         }
-        RedisDeploymentResource[] deployments =
-            builder.Resource is RedisSentinelResource { Regions: { } regions } ? [regions.Active, regions.Standby] : [builder.Resource];
+
+        RedisDeploymentResource[] deployments = builder.Resource is RedisSentinelResource { Regions: { } regions }
+            ? [regions.Active, regions.Standby]
+            : [builder.Resource];
         foreach (var deployment in deployments)
         {
             IReadOnlyList<RedisUser> users = [.. deployment.Users, new RedisUser(name, rules)];
-            deployment.Users = RedisUser.Complaint(users) is { } complaint
-                ? throw new ArgumentException($"The users of {deployment.Name} {complaint}.", nameof(name)) : users;
+            if (RedisUser.FindProblem(users) is { } problem)
+            {
+                throw new ArgumentException($"The users of {deployment.Name} {problem}.", nameof(name));
+            }
+
+            deployment.Users = users;
         }
+
         return builder;
     }
 
@@ -96,13 +108,19 @@ public static class RedisDeploymentBuilderExtensions
     /// <param name="user">The name of a user that was added with <see cref="WithUser"/>.</param>
     /// <returns>The reference to pass to <c>WithReference</c>.</returns>
     /// <exception cref="ArgumentException">The user does not exist.</exception>
-    public static IResourceBuilder<IResourceWithConnectionString> AsUser<T>(this IResourceBuilder<T> builder, string user)
+    public static IResourceBuilder<IResourceWithConnectionString> AsUser<T>(
+        this IResourceBuilder<T> builder,
+        string user)
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
-        return builder.Resource.Users.Any(u => u.Name == user)
-            ? builder.ApplicationBuilder.CreateResourceBuilder(new UserConnection(builder.Resource, user))
-            : throw new ArgumentException($"{builder.Resource.Name} has no user '{user}'. Add it with WithUser.", nameof(user));
+        if (!builder.Resource.Users.Any(u => u.Name == user))
+        {
+            throw new ArgumentException(
+                $"{builder.Resource.Name} has no user '{user}'. Add it with WithUser.", nameof(user));
+        }
+
+        return builder.ApplicationBuilder.CreateResourceBuilder(new UserConnection(builder.Resource, user));
     }
 
     /// <summary>
@@ -167,18 +185,29 @@ public static class RedisDeploymentBuilderExtensions
     /// <returns>The same builder.</returns>
     /// <exception cref="FileNotFoundException">One of the files does not exist.</exception>
     /// <exception cref="InvalidOperationException">The deployment already has a standby region. Call this method earlier.</exception>
-    public static IResourceBuilder<T> WithTls<T>(this IResourceBuilder<T> builder, string certificateFile, string keyFile, string caFile,
+    public static IResourceBuilder<T> WithTls<T>(
+        this IResourceBuilder<T> builder,
+        string certificateFile,
+        string keyFile,
+        string caFile,
         string? hostName = null)
         where T : RedisDeploymentResource
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var files = new[] { certificateFile, keyFile, caFile }.Select(file =>
+        var tls = new RedisTls(Resolve(certificateFile), Resolve(keyFile), Resolve(caFile)) { HostName = hostName };
+        return SetTls(builder, tls);
+
+        string Resolve(string file)
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(file);
             var path = Path.GetFullPath(file, builder.ApplicationBuilder.AppHostDirectory);
-            return File.Exists(path) ? path : throw new FileNotFoundException($"The TLS file {path} does not exist.", path);
-        }).ToList();
-        return SetTls(builder, new RedisTls(files[0], files[1], files[2]) { HostName = hostName });
+            if (!File.Exists(path))
+            {
+                throw new FileNotFoundException($"The TLS file {path} does not exist.", path);
+            }
+
+            return path;
+        }
     }
 
     private static IResourceBuilder<T> SetTls<T>(IResourceBuilder<T> builder, RedisTls? given)
@@ -187,8 +216,10 @@ public static class RedisDeploymentBuilderExtensions
         ArgumentNullException.ThrowIfNull(builder);
         if (builder.Resource is RedisSentinelResource { Regions: not null })
         {
-            throw new InvalidOperationException($"{builder.Resource.Name} is already in a region. Call WithTls before WithStandbyRegion.");
+            throw new InvalidOperationException(
+                $"{builder.Resource.Name} is already in a region. Call WithTls before WithStandbyRegion.");
         }
+
         builder.Resource.TlsEnabled = true;
         builder.Resource.GivenTls = given;
         RedisDeployments.Arrange(builder);

@@ -13,42 +13,56 @@ namespace AspireRedis.Hosting;
 /// <summary>Adds deployments and their nodes to the application model, and prepares them before the first node starts.</summary>
 internal static class RedisDeployments
 {
-    public static IResourceBuilder<T> Add<T>(IDistributedApplicationBuilder builder, T resource, DeploymentHealth health)
+    public static IResourceBuilder<T> Add<T>(
+        IDistributedApplicationBuilder builder,
+        T resource,
+        DeploymentHealth health)
         where T : RedisDeploymentResource
     {
         // Makes Aspire choose ports above those of the nodes. Aspire chooses a service's port long before the service listens on it.
         // If a node took that port in the meantime, the service would fail to start.
         builder.Configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] ??= $"{PortAllocator.MaxPort + 1}";
         var deployment = builder.AddResource(resource)
-            .WithInitialState(new CustomResourceSnapshot { ResourceType = resource.TypeName, State = KnownResourceStates.NotStarted,
-            Properties = [] })
+            .WithInitialState(NotStarted(resource.TypeName))
             .WithIconName("Database")
-            .WithHealthCheck(RedisHealthChecks.Add(builder, $"{resource.Name}_complete", health.MissingAsync))
+            .WithHealthCheck(RedisHealthChecks.Add(builder, $"{resource.Name}_complete", health.FindProblemAsync))
             .ExcludeFromManifest()
             .OnInitializeResource((_, @event, cancellationToken) => InitializeAsync(health, @event, cancellationToken));
         Arrange(deployment);
         return deployment;
     }
 
+    public static CustomResourceSnapshot NotStarted(string type) => new()
+    {
+        ResourceType = type,
+        State = KnownResourceStates.NotStarted,
+        Properties = [],
+    };
+
     /// <summary>Adds or removes nodes to match the options.</summary>
     public static void Arrange<T>(IResourceBuilder<T> deployment)
         where T : RedisDeploymentResource
     {
         var resource = deployment.Resource;
-        var names = resource.NodeNames.ToArray();
-        foreach (var surplus in resource.Nodes.Where(node => names.All(n => n.Name != node.NodeName)))
+        var existing = resource.Nodes.ToDictionary(node => node.NodeName);
+        var nodes = new List<IRedisNodeResource>();
+        foreach (var (name, role) in resource.NodeNames)
         {
-            deployment.ApplicationBuilder.Resources.Remove(surplus);
-        }
-        resource.Nodes = [.. names.Select(n => resource.Nodes.FirstOrDefault(node => node.NodeName == n.Name)
-            ?? AddNode(deployment, n.Name, n.Role))];
-        foreach (var node in resource.Nodes)
-        {
+            var node = existing.GetValueOrDefault(name) ?? AddNode(deployment, name, role);
+
             // AspireRedis.AspNetCore and Aspire's own Redis resource use the same schemes.
             node.Endpoint().UriScheme = resource.TlsEnabled ? "rediss" : "redis";
             node.Endpoint().TlsEnabled = resource.TlsEnabled;
+            nodes.Add(node);
         }
-        Order(resource);
+
+        foreach (var surplus in resource.Nodes.Except(nodes))
+        {
+            deployment.ApplicationBuilder.Resources.Remove(surplus);
+        }
+
+        resource.Nodes = nodes;
+        SetStartOrder(resource);
         if (resource.KeepsData)
         {
             resource.Runtime.TakeOverData(deployment.ApplicationBuilder, resource);
@@ -60,17 +74,20 @@ internal static class RedisDeployments
     {
         var resource = deployment.Resource;
         var builder = resource.Runtime.AddNode(deployment.ApplicationBuilder, resource, nodeName, role);
+        var healthCheck = RedisHealthChecks.Add(
+            deployment.ApplicationBuilder,
+            $"{builder.Resource.Name}_answers",
+            token => resource.Probe.FindProblemAsync(resource.NodeOf(builder.Resource), token));
         builder
             .WithParentRelationship(deployment)
             .WithIconName(role == RedisRole.Sentinel ? "Eye" : "Database")
-            .WithHealthCheck(RedisHealthChecks.Add(deployment.ApplicationBuilder, $"{builder.Resource.Name}_answers",
-                async token => await resource.Probe.MissingAsync(resource.NodeOf(builder.Resource), token)))
-            .OnBeforeResourceStarted(async (_, _, token) => await resource.PreparedAsync(token))
+            .WithHealthCheck(healthCheck)
+            .OnBeforeResourceStarted((_, _, token) => resource.PreparedAsync(token))
             .OnResourceReady((node, _, _) =>
             {
                 // The start order matters only the first time. Later, any server can be the primary, and a failed one must not delay the
                 // others.
-                RemoveOrder(node);
+                ClearStartOrder(node);
                 return Task.CompletedTask;
             })
             .ExcludeFromManifest();
@@ -83,15 +100,16 @@ internal static class RedisDeployments
     /// 10 seconds. With data from an earlier run, any server can be the primary, so only the Sentinels wait. Otherwise, they could promote
     /// a replica with old data while the primary is still starting. Cluster nodes all start together.
     /// </summary>
-    private static void Order(RedisDeploymentResource deployment)
+    private static void SetStartOrder(RedisDeploymentResource deployment)
     {
         foreach (var node in deployment.Nodes)
         {
-            RemoveOrder(node);
+            ClearStartOrder(node);
             if ((deployment.KeepsData && node.FirstRole != RedisRole.Sentinel) || deployment is RedisClusterResource)
             {
                 continue;
             }
+
             foreach (var earlier in deployment.Nodes.Where(n => IsEarlier(n.FirstRole, node.FirstRole)))
             {
                 node.Annotations.Add(new WaitAnnotation(earlier, WaitType.WaitUntilHealthy));
@@ -106,37 +124,45 @@ internal static class RedisDeployments
         };
     }
 
-    private static void RemoveOrder(IRedisNodeResource node)
+    private static void ClearStartOrder(IRedisNodeResource node)
     {
-        foreach (var wait in node.Annotations.OfType<WaitAnnotation>().Where(w => w.Resource is IRedisNodeResource).ToList())
+        var waits = node.Annotations.OfType<WaitAnnotation>().Where(w => w.Resource is IRedisNodeResource).ToList();
+        foreach (var wait in waits)
         {
             node.Annotations.Remove(wait);
         }
     }
 
-    private static async Task InitializeAsync(DeploymentHealth health, InitializeResourceEvent @event, CancellationToken cancellationToken)
+    private static async Task InitializeAsync(
+        DeploymentHealth health,
+        InitializeResourceEvent @event,
+        CancellationToken cancellationToken)
     {
         var resource = health.Deployment;
-        var lifetime = @event.Services.GetRequiredService<IHostApplicationLifetime>();
+        var notifications = @event.Notifications;
+        var services = @event.Services;
+        var lifetime = services.GetRequiredService<IHostApplicationLifetime>();
         lifetime.ApplicationStopped.Register(() => resource.CleanUpAsync().GetAwaiter().GetResult());
         try
         {
-            resource.Prepared(await resource.Runtime.PrepareAsync(resource, cancellationToken));
+            resource.SetLayout(await resource.Runtime.PrepareAsync(resource, cancellationToken));
         }
         catch (Exception e)
         {
-            resource.NotPrepared(e);
+            resource.SetFailure(e);
             @event.Logger.LogError(e, "{Deployment} cannot be started: {Reason}", resource.Name, e.Message);
-            await @event.Notifications.PublishUpdateAsync(resource, s => s with { State = KnownResourceStates.FailedToStart });
+            await notifications.PublishUpdateAsync(resource, s => s with { State = KnownResourceStates.FailedToStart });
             return;
         }
+
         lifetime.ApplicationStopping.Register(() => UnfreezeAllAsync(resource).GetAwaiter().GetResult());
 
-        await @event.Eventing.PublishAsync(new ConnectionStringAvailableEvent(resource, @event.Services), cancellationToken);
-        await @event.Eventing.PublishAsync(new BeforeResourceStartedEvent(resource, @event.Services), cancellationToken);
+        await @event.Eventing.PublishAsync(new ConnectionStringAvailableEvent(resource, services), cancellationToken);
+        await @event.Eventing.PublishAsync(new BeforeResourceStartedEvent(resource, services), cancellationToken);
+
         // This resource has no process of its own. The watcher sets the state to Running when clients can use the nodes.
-        await @event.Notifications.PublishUpdateAsync(resource, s => s with { StartTimeStamp = DateTime.UtcNow });
-        _ = new RedisNodeWatcher(health, @event.Notifications, @event.Logger).RunAsync(lifetime.ApplicationStopping);
+        await notifications.PublishUpdateAsync(resource, s => s with { StartTimeStamp = DateTime.UtcNow });
+        _ = new RedisNodeWatcher(health, notifications, @event.Logger).RunAsync(lifetime.ApplicationStopping);
         _ = resource.JoinAsync(@event.Logger, lifetime.ApplicationStopping);
     }
 

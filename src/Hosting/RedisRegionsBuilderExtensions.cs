@@ -33,7 +33,9 @@ public static class RedisRegionsBuilderExtensions
     /// </exception>
     /// <exception cref="ArgumentException">Both regions have the same name.</exception>
     public static IResourceBuilder<RedisRegionsResource> WithStandbyRegion(
-        this IResourceBuilder<RedisSentinelResource> builder, string region, IResourceBuilder<RedlockNodesResource> witnesses,
+        this IResourceBuilder<RedisSentinelResource> builder,
+        string region,
+        IResourceBuilder<RedlockNodesResource> witnesses,
         string activeRegion = "home")
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -43,17 +45,22 @@ public static class RedisRegionsBuilderExtensions
         var active = builder.Resource;
         if (region == activeRegion)
         {
-            throw new ArgumentException($"Both regions have the name '{region}'. Choose another one for the standby.", nameof(region));
+            throw new ArgumentException(
+                $"Both regions have the name '{region}'. Choose another one for the standby.", nameof(region));
         }
+
         if (active.Regions is not null)
         {
-            throw new InvalidOperationException($"{active.Name} is already in a region. A deployment can have only one standby.");
+            throw new InvalidOperationException(
+                $"{active.Name} is already in a region. A deployment can have only one standby.");
         }
+
         if (active.PasswordParameter is not null)
         {
             throw new InvalidOperationException(
                 $"{active.Name} has a password. Remove WithPassword, because each Redis user of a region has its own.");
         }
+
         if (active.Options.Sentinels == 0)
         {
             throw new InvalidOperationException($"{active.Name} has no Sentinels, which a standby region requires.");
@@ -62,29 +69,14 @@ public static class RedisRegionsBuilderExtensions
         var application = builder.ApplicationBuilder;
         var standby = application.AddRedisSentinel($"{active.Name}-{region}")
             .WithTopology(_ => active.Options with { ServiceName = $"{active.Options.ServiceName}-{region}" });
-        (standby.Resource.TlsEnabled, standby.Resource.GivenTls) = (active.TlsEnabled, active.GivenTls);
+        standby.Resource.TlsEnabled = active.TlsEnabled;
+        standby.Resource.GivenTls = active.GivenTls;
         RedisDeployments.Arrange(standby);
-        var regions = new RedisRegionsResource($"{active.Name}-regions", active, activeRegion, standby.Resource, region, witnesses.Resource);
-        foreach (var deployment in new[] { active, standby.Resource })
-        {
-            deployment.Regions = regions;
-            deployment.Secret = ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(application, $"{deployment.Name}-secret",
-                special: false);
-        }
+
         // The standby replicates from this primary, so the primary must start first.
         standby.Resource.Nodes[0].Annotations.Add(new WaitAnnotation(active.Nodes[0], WaitType.WaitUntilHealthy));
-        var watcher = new RegionsWatcher(regions);
-        var added = application.AddResource(regions)
-            .WithInitialState(new CustomResourceSnapshot
-            {
-                ResourceType = "Redis regions", State = KnownResourceStates.NotStarted, Properties = [],
-            })
-            .WithIconName("GlobeLocation")
-            .WithHealthCheck(RedisHealthChecks.Add(application, $"{regions.Name}_complete", watcher.MissingAsync))
-            .ExcludeFromManifest()
-            .OnInitializeResource((_, @event, cancellationToken) => watcher.InitializeAsync(@event, cancellationToken));
-        RegionCommands.AddTo(added);
-        return added;
+        var regions = new RedisRegionsResource(active, activeRegion, standby.Resource, region, witnesses.Resource);
+        return AddRegions(application, regions);
     }
 
     /// <summary>Slows down the link between the regions, to simulate a long distance.</summary>
@@ -93,7 +85,9 @@ public static class RedisRegionsBuilderExtensions
     /// <param name="bytesPerSecond">The total bandwidth of both directions in bytes per second. Null, the default, means no limit.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentOutOfRangeException">The latency is out of range, or the bandwidth is not positive.</exception>
-    public static IResourceBuilder<RedisRegionsResource> WithLink(this IResourceBuilder<RedisRegionsResource> builder, TimeSpan latency,
+    public static IResourceBuilder<RedisRegionsResource> WithLink(
+        this IResourceBuilder<RedisRegionsResource> builder,
+        TimeSpan latency,
         long? bytesPerSecond = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -103,6 +97,7 @@ public static class RedisRegionsBuilderExtensions
         {
             ArgumentOutOfRangeException.ThrowIfNegativeOrZero(rate, nameof(bytesPerSecond));
         }
+
         builder.Resource.Link.Latency = latency;
         builder.Resource.Link.BytesPerSecond = bytesPerSecond;
         return builder;
@@ -121,14 +116,20 @@ public static class RedisRegionsBuilderExtensions
     /// the user <c>app</c>, which all services can share.
     /// </param>
     /// <returns>The same builder.</returns>
-    public static IResourceBuilder<T> WithRegion<T>(this IResourceBuilder<T> builder, IResourceBuilder<RedisRegionsResource> regions,
-        bool standby, string connectionName = "redis", string? user = null)
+    public static IResourceBuilder<T> WithRegion<T>(
+        this IResourceBuilder<T> builder,
+        IResourceBuilder<RedisRegionsResource> regions,
+        bool standby,
+        string connectionName = "redis",
+        string? user = null)
         where T : IResourceWithEnvironment, IResourceWithWaitSupport
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentNullException.ThrowIfNull(regions);
-        var deployment = regions.ApplicationBuilder.CreateResourceBuilder(standby ? regions.Resource.Standby : regions.Resource.Active);
-        return builder.WithReference(user is null ? deployment : deployment.AsUser(user), connectionName)
+        var resource = standby ? regions.Resource.Standby : regions.Resource.Active;
+        var deployment = regions.ApplicationBuilder.CreateResourceBuilder(resource);
+        return builder
+            .WithReference(user is null ? deployment : deployment.AsUser(user), connectionName)
             .WithSettings(regions.Resource, standby, control: false, user)
             .WaitFor(deployment);
     }
@@ -143,14 +144,17 @@ public static class RedisRegionsBuilderExtensions
     /// true if the agent manages the region that is initially the standby; false for the one that is initially active.
     /// </param>
     /// <returns>The same builder.</returns>
-    public static IResourceBuilder<T> WithRegionControl<T>(this IResourceBuilder<T> builder,
-        IResourceBuilder<RedisRegionsResource> regions, bool standby)
+    public static IResourceBuilder<T> WithRegionControl<T>(
+        this IResourceBuilder<T> builder,
+        IResourceBuilder<RedisRegionsResource> regions,
+        bool standby)
         where T : IResourceWithEnvironment, IResourceWithWaitSupport
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentNullException.ThrowIfNull(regions);
         var application = regions.ApplicationBuilder;
-        return builder.WithSettings(regions.Resource, standby, control: true)
+        return builder
+            .WithSettings(regions.Resource, standby, control: true)
             .WaitFor(application.CreateResourceBuilder(regions.Resource.Active))
             .WaitFor(application.CreateResourceBuilder(regions.Resource.Standby))
             .WaitFor(application.CreateResourceBuilder(regions.Resource.Witnesses));
@@ -165,15 +169,45 @@ public static class RedisRegionsBuilderExtensions
     /// </param>
     /// <returns>The names and values of the settings.</returns>
     public static async Task<IReadOnlyDictionary<string, string>> ControlSettingsAsync(
-        this IResourceBuilder<RedisRegionsResource> builder, CancellationToken cancellationToken = default)
+        this IResourceBuilder<RedisRegionsResource> builder,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var settings = await builder.Resource.SettingsAsync(builder.Resource.ActiveRegion, control: true, user: null, cancellationToken);
-        return settings.ToDictionary(s => s.Name, s => s.Value, StringComparer.Ordinal);
+        var regions = builder.Resource;
+        await regions.PreparedAsync(cancellationToken);
+        return regions.SettingsFor(regions.ActiveRegion, control: true, user: null);
     }
 
-    private static IResourceBuilder<T> WithSettings<T>(this IResourceBuilder<T> builder, RedisRegionsResource regions, bool standby,
-        bool control, string? user = null)
+    private static IResourceBuilder<RedisRegionsResource> AddRegions(
+        IDistributedApplicationBuilder application,
+        RedisRegionsResource regions)
+    {
+        foreach (var deployment in new[] { regions.Active, regions.Standby })
+        {
+            deployment.Regions = regions;
+            deployment.Secret = ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
+                application,
+                $"{deployment.Name}-secret",
+                special: false);
+        }
+
+        var watcher = new RegionsWatcher(regions);
+        var builder = application.AddResource(regions)
+            .WithInitialState(RedisDeployments.NotStarted("Redis regions"))
+            .WithIconName("GlobeLocation")
+            .WithHealthCheck(RedisHealthChecks.Add(application, $"{regions.Name}_complete", watcher.FindProblemAsync))
+            .ExcludeFromManifest()
+            .OnInitializeResource((_, @event, cancellationToken) => watcher.InitializeAsync(@event, cancellationToken));
+        RegionCommands.AddTo(builder);
+        return builder;
+    }
+
+    private static IResourceBuilder<T> WithSettings<T>(
+        this IResourceBuilder<T> builder,
+        RedisRegionsResource regions,
+        bool standby,
+        bool control,
+        string? user = null)
         where T : IResourceWithEnvironment
         => builder.WithEnvironment(async context =>
         {
@@ -181,8 +215,10 @@ public static class RedisRegionsBuilderExtensions
             {
                 return;
             }
+
+            await regions.PreparedAsync(context.CancellationToken);
             var region = standby ? regions.StandbyRegion : regions.ActiveRegion;
-            foreach (var (name, value) in await regions.SettingsAsync(region, control, user, context.CancellationToken))
+            foreach (var (name, value) in regions.SettingsFor(region, control, user))
             {
                 context.EnvironmentVariables[name.Replace(":", "__", StringComparison.Ordinal)] = value;
             }

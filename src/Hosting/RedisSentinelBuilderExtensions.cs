@@ -26,7 +26,8 @@ public static class RedisSentinelBuilderExtensions
     /// <exception cref="InvalidOperationException">
     /// The value of <c>Redis:Mode</c> is invalid, or there is neither a container engine nor <c>redis-server</c>.
     /// </exception>
-    public static IResourceBuilder<RedisSentinelResource> AddRedisSentinel(this IDistributedApplicationBuilder builder,
+    public static IResourceBuilder<RedisSentinelResource> AddRedisSentinel(
+        this IDistributedApplicationBuilder builder,
         [ResourceName] string name)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -42,7 +43,9 @@ public static class RedisSentinelBuilderExtensions
     /// <param name="count">The number of replicas.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The number is negative.</exception>
-    public static IResourceBuilder<RedisSentinelResource> WithReplicas(this IResourceBuilder<RedisSentinelResource> builder, int count)
+    public static IResourceBuilder<RedisSentinelResource> WithReplicas(
+        this IResourceBuilder<RedisSentinelResource> builder,
+        int count)
         => builder.WithTopology(o => o with { Replicas = count });
 
     /// <summary>Sets the number of Sentinels. Default 3.</summary>
@@ -53,7 +56,9 @@ public static class RedisSentinelBuilderExtensions
     /// </param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The number is negative, or the quorum is not between 1 and the number of Sentinels.</exception>
-    public static IResourceBuilder<RedisSentinelResource> WithSentinels(this IResourceBuilder<RedisSentinelResource> builder, int count,
+    public static IResourceBuilder<RedisSentinelResource> WithSentinels(
+        this IResourceBuilder<RedisSentinelResource> builder,
+        int count,
         int? quorum = null)
         => builder.WithTopology(o => o with { Sentinels = count, Quorum = quorum });
 
@@ -62,7 +67,8 @@ public static class RedisSentinelBuilderExtensions
     /// <param name="downAfter">The time; at least <see cref="RedisTopologyOptions.MinimumDownAfter"/>.</param>
     /// <returns>The same builder.</returns>
     /// <exception cref="ArgumentException">The time is too short.</exception>
-    public static IResourceBuilder<RedisSentinelResource> WithDownAfter(this IResourceBuilder<RedisSentinelResource> builder,
+    public static IResourceBuilder<RedisSentinelResource> WithDownAfter(
+        this IResourceBuilder<RedisSentinelResource> builder,
         TimeSpan downAfter)
         => builder.WithTopology(o => o with { DownAfter = downAfter });
 }

@@ -26,15 +26,19 @@ public static class RedlockBuilderExtensions
     /// <exception cref="InvalidOperationException">
     /// The value of <c>Redis:Mode</c> is invalid, or there is neither a container engine nor <c>redis-server</c>.
     /// </exception>
-    public static IResourceBuilder<RedlockNodesResource> AddRedlockNodes(this IDistributedApplicationBuilder builder,
-        [ResourceName] string name, int count = 5)
+    public static IResourceBuilder<RedlockNodesResource> AddRedlockNodes(
+        this IDistributedApplicationBuilder builder,
+        [ResourceName] string name,
+        int count = 5)
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
         if (count < 3 || count % 2 == 0)
         {
-            throw new ArgumentOutOfRangeException(nameof(count), count, "Redlock needs an odd number of nodes, at least three.");
+            throw new ArgumentOutOfRangeException(
+                nameof(count), count, "Redlock needs an odd number of nodes, at least three.");
         }
+
         var resource = new RedlockNodesResource(name, count, NodeRuntimes.Create(builder, name));
         return RedisDeployments.Add(builder, resource, new LockNodesHealth(resource));
     }

@@ -16,8 +16,13 @@ internal static class CommandLine
     /// <param name="error">The writer for progress and errors; null for the console.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>One of the values in <see cref="ExitCode"/>.</returns>
-    public static async Task<int> RunAsync(IReadOnlyList<string> arguments, RegionCheck? check = null, TextReader? input = null,
-        TextWriter? output = null, TextWriter? error = null, CancellationToken cancellationToken = default)
+    public static async Task<int> RunAsync(
+        IReadOnlyList<string> arguments,
+        RegionCheck? check = null,
+        TextReader? input = null,
+        TextWriter? output = null,
+        TextWriter? error = null,
+        CancellationToken cancellationToken = default)
     {
         var root = new RootCommand("""
             Examines and operates Redis deployments.
@@ -33,7 +38,8 @@ internal static class CommandLine
         {
             new Option<bool>(CommandExtensions.Json)
             {
-                Recursive = true, Description = "Print the result as JSON. Progress goes to standard error.",
+                Recursive = true,
+                Description = "Print the result as JSON. Progress goes to standard error.",
             },
             DoctorCommand.Create(),
             new RegionCommands(input ?? Console.In, check).Create(),
@@ -42,7 +48,9 @@ internal static class CommandLine
         var parse = root.Parse(arguments, new() { ResponseFileTokenReplacer = null });
         var configuration = new InvocationConfiguration
         {
-            Output = output ?? Console.Out, Error = error ?? Console.Error, EnableDefaultExceptionHandler = false,
+            Output = output ?? Console.Out,
+            Error = error ?? Console.Error,
+            EnableDefaultExceptionHandler = false,
             // A promotion that has started must be completed, even after Ctrl+C.
             ProcessTerminationTimeout = Timeout.InfiniteTimeSpan,
         };
@@ -50,15 +58,27 @@ internal static class CommandLine
         {
             return await parse.InvokeAsync(configuration, cancellationToken);
         }
-        // Arguments that may belong to a connection string are hidden in error messages, because they can contain a password.
-        var secrets = parse.UnmatchedTokens.Where(token => token.Contains('=') || parse.CommandResult.Command.Name == DoctorCommand.Name)
-            .Select(token => $"'{token}'").ToList();
-        foreach (var parseError in parse.Errors)
-        {
-            await configuration.Error.WriteLineAsync(
-                secrets.Aggregate(parseError.Message, (text, secret) => text.Replace(secret, "'***'", StringComparison.Ordinal)));
-        }
-        await configuration.Error.WriteLineAsync("Use --help to list the commands and their arguments.");
+
+        WriteErrors(parse, configuration.Error);
         return ExitCode.InvalidArguments;
+    }
+
+    private static void WriteErrors(ParseResult parse, TextWriter writer)
+    {
+        // Arguments that may belong to a connection string are hidden in error messages, because they can contain a password.
+        var isDoctor = parse.CommandResult.Command.Name == DoctorCommand.Name;
+        var secrets = parse.UnmatchedTokens.Where(token => isDoctor || token.Contains('='));
+        foreach (var error in parse.Errors)
+        {
+            var message = error.Message;
+            foreach (var secret in secrets)
+            {
+                message = message.Replace($"'{secret}'", "'***'", StringComparison.Ordinal);
+            }
+
+            writer.WriteLine(message);
+        }
+
+        writer.WriteLine("Use --help to list the commands and their arguments.");
     }
 }

@@ -109,7 +109,7 @@ public sealed class RegionsModelTests
         var snapshot = new CustomResourceSnapshot
         {
             ResourceType = "Redis regions",
-            Properties = [ShownProperty.Flag(RegionProperty.CanFailBack, "", RegionsWatcher.CanFailBack(status))],
+            Properties = [DashboardProperty.Flag(RegionProperty.CanFailBack, "", RegionsWatcher.CanFailBack(status))],
         };
         using var services = new ServiceCollection().BuildServiceProvider();
         Assert.Equal(expected, failback.UpdateState(new UpdateCommandStateContext { ResourceSnapshot = snapshot, Services = services }));

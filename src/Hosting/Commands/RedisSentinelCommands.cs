@@ -1,7 +1,7 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination;
 using AspireRedis.Hosting.Resources;
+using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Hosting.Commands;
 
@@ -10,44 +10,47 @@ internal static class RedisSentinelCommands
 {
     public static void AddTo(IResourceBuilder<RedisSentinelResource> builder)
     {
-        var deployment = builder.Resource;
-        builder
-            .WithCommand("crash-primary", "Crash primary", c => CommandState.ResultAsync(CrashPrimaryAsync(deployment, c)), new()
-            {
-                Description = "Kills the primary, as kill -9 does. The Sentinels promote a replica.",
-                IconName = "Flash",
-                IsHighlighted = true,
-                ConfirmationMessage = "Kill the primary? Writes fail until a replica has taken over.",
-                UpdateState = context => CommandState.When(HasPrimary(context)),
-            })
-            .WithCommand("switchover", "Planned switchover", c => CommandState.ResultAsync(SwitchOverAsync(deployment, c)), new()
-            {
-                Description = "Promotes a replica without losing writes. Writes pause for a moment. The old primary becomes a replica.",
-                IconName = "ArrowSwap",
-                UpdateState = context => CommandState.When(HasPrimary(context) && deployment.Options is { Sentinels: > 0, Replicas: > 0 }),
-            });
+        builder.AddCommand("crash-primary", "Crash primary", CrashPrimaryAsync, HasPrimary, new()
+        {
+            Description = "Kills the primary, as kill -9 does. The Sentinels promote a replica.",
+            IconName = "Flash",
+            IsHighlighted = true,
+            ConfirmationMessage = "Kill the primary? Writes fail until a replica has taken over.",
+        });
+        builder.AddCommand("switchover", "Planned switchover", SwitchOverAsync, CanSwitchOver, new()
+        {
+            Description = "Promotes a replica without losing writes. Writes pause for a moment. "
+                + "The old primary becomes a replica.",
+            IconName = "ArrowSwap",
+        });
+
+        bool CanSwitchOver(CustomResourceSnapshot snapshot)
+            => HasPrimary(snapshot) && builder.Resource.Options is { Sentinels: > 0, Replicas: > 0 };
     }
 
-    private static async Task<ExecuteCommandResult> CrashPrimaryAsync(RedisSentinelResource deployment, ExecuteCommandContext context)
+    private static async Task<ExecuteCommandResult> CrashPrimaryAsync(
+        RedisSentinelResource deployment,
+        ExecuteCommandContext context)
     {
         var primary = await deployment.Probe.CurrentPrimaryAsync(context.CancellationToken);
-        var node = deployment.ResourceOf(primary);
-        return await RedisNodeCommands.RunAsync(node, context, RedisNodeCommands.CrashAsync);
+        return await RedisNodeCommands.CrashAsync(deployment.ResourceOf(primary), context);
     }
 
-    private static async Task<ExecuteCommandResult> SwitchOverAsync(RedisSentinelResource deployment, ExecuteCommandContext context)
+    private static async Task<ExecuteCommandResult> SwitchOverAsync(
+        RedisSentinelResource deployment,
+        ExecuteCommandContext context)
     {
-        var options = await SwitchoverCommand.OptionsAsync(deployment, context.CancellationToken);
-        var result = await new PlannedSwitchover(options, SwitchoverCommand.LoggerOf<PlannedSwitchover>(context))
-            .RunAsync(cancellationToken: context.CancellationToken);
-        return await SwitchoverCommand.SucceededAsync(
-            deployment, result, (snapshot, primary) => Primary(snapshot) == primary, context);
+        var options = await SwitchoverCommand.GetOptionsAsync(deployment, context.CancellationToken);
+        var switchover = new PlannedSwitchover(options, context.Get<ILogger<PlannedSwitchover>>());
+        var result = await switchover.RunAsync(cancellationToken: context.CancellationToken);
+        return await SwitchoverCommand.ReportAsync(deployment, result, ShowsPrimary, context);
     }
 
-    private static string? Primary(CustomResourceSnapshot snapshot)
-        => snapshot.Properties.FirstOrDefault(p => p.Name == ShownProperty.Primary)?.Value as string;
+    private static bool ShowsPrimary(CustomResourceSnapshot snapshot, string name)
+        => name.Equals(snapshot.Find(DashboardProperty.Primary));
 
-    private static bool HasPrimary(UpdateCommandStateContext context)
-        => CommandState.IsRunning(context) && Primary(context.ResourceSnapshot) is { Length: > 0 } primary
-        && !primary.StartsWith("none", StringComparison.Ordinal);
+    private static bool HasPrimary(CustomResourceSnapshot snapshot)
+        => snapshot.IsRunning()
+            && snapshot.Find(DashboardProperty.Primary) is string primary
+            && !primary.StartsWith("none", StringComparison.Ordinal);
 }

@@ -1,12 +1,9 @@
-using System.Globalization;
 using System.Net;
-using System.Text;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Regions;
 using AspireRedis.Hosting.Health;
 using AspireRedis.Hosting.Resources;
-using Microsoft.Extensions.DependencyInjection;
+using AspireRedis.Regions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
@@ -18,173 +15,206 @@ namespace AspireRedis.Hosting.Commands;
 /// </summary>
 internal static class RegionCommands
 {
-    private const string AcceptLoss = "accept-loss";
-    private const string LostWrites = "file";
+    private const string AcceptLossArgument = "accept-loss";
+    private const string FileArgument = "file";
 
     public static void AddTo(IResourceBuilder<RedisRegionsResource> builder)
     {
-        var regions = builder.Resource;
-        builder
-            .WithCommand("status", "Status", c => CommandState.ResultAsync(StatusAsync(regions, c)), new CommandOptions
-            {
-                Description = "Shows the active region, its epoch, and the standby's lag.",
-                IconName = "Info",
-                IsHighlighted = true,
-                UpdateState = context => CommandState.When(!Shows(context, RegionProperty.Active, null)),
-            })
-            .WithCommand("switch", "Planned switch", c => CommandState.ResultAsync(SwitchAsync(regions, c)), new CommandOptions
-            {
-                Description = "Makes the standby active without losing writes. Writes pause for a moment.",
-                IconName = "ArrowSwap",
-                UpdateState = context => CommandState.When(CommandState.Is(context, RegionProperty.CanSwitch)),
-            })
-            .WithCommand("promote", "Promote", c => CommandState.ResultAsync(PromoteAsync(regions, c)), new CommandOptions
-            {
-                Description = "Makes the standby active after the active region was lost and its write permit has expired.",
-                IconName = "ArrowUp",
-                ConfirmationMessage = "Promote the standby? Writes that it has not received are lost, unless the lost region returns.",
-                Arguments =
-                [
-                    new InteractionInput
-                    {
-                        Name = AcceptLoss, Label = "Promote even if the standby was not in sync", InputType = InputType.Boolean,
-                        Value = "false",
-                    },
-                ],
-                // A promotion would be rejected while a region holds the lease.
-                UpdateState = context => CommandState.When(Shows(context, RegionProperty.Holder, "none")
-                    && !Shows(context, RegionProperty.Active, "none")),
-            })
-            .WithCommand("failback", "Fail back", c => CommandState.ResultAsync(FailBackAsync(regions, c)), new CommandOptions
-            {
-                Description = "Turns a lost region that has returned into the standby. Writes that were never replicated are saved to a file first.",
-                IconName = "ArrowUndo",
-                ConfirmationMessage = "Overwrite the lost region? Afterwards, writes that were never replicated exist only in the file.",
-                Arguments =
-                [
-                    new InteractionInput
-                    {
-                        Name = LostWrites, Label = "File for writes that were never replicated", InputType = InputType.Text,
-                        Required = false, Placeholder = "Default: a new file in the AppHost's directory",
-                    },
-                ],
-                UpdateState = context => CommandState.When(CommandState.Is(context, RegionProperty.CanFailBack)),
-            })
-            .WithCommand("cut-link", "Cut link", context => SetLinkAsync(regions, context, isCut: true), new CommandOptions
-            {
-                Description = "Interrupts the network between the regions.",
-                IconName = "PlugDisconnected",
-                UpdateState = context => CommandState.When(!CommandState.Is(context, RegionProperty.LinkCut)
-                    && !Shows(context, RegionProperty.Active, null)),
-            })
-            .WithCommand("heal-link", "Heal link", context => SetLinkAsync(regions, context, isCut: false), new CommandOptions
-            {
-                Description = "Restores the network between the regions.",
-                IconName = "PlugConnected",
-                UpdateState = context => CommandState.When(CommandState.Is(context, RegionProperty.LinkCut)),
-            });
-    }
-
-    private static async Task<ExecuteCommandResult> StatusAsync(RedisRegionsResource regions, ExecuteCommandContext context)
-    {
-        await using var looking = new RegionOperator(regions.OptionsFor(regions.ActiveRegion, linked: false));
-        var status = await looking.StatusAsync(context.CancellationToken);
-        var table = new StringBuilder(
-            "| region | role | primary or main replica | servers | in sync | lag |\n|---|---|---|---:|---|---:|\n");
-        foreach (var region in status.Regions)
+        builder.AddCommand("status", "Status", StatusAsync, HasStatus, new()
         {
-            table.Append(CultureInfo.InvariantCulture,
-                $"| {region.Name} | {(region.IsActive ? "active" : "standby")} | {region.Head ?? "none"} | {region.ServersReached} of {region.Servers} | ")
-                .Append(CultureInfo.InvariantCulture,
-                    $"{(region.IsActive ? "" : region.IsInSync ? "yes" : "no")} | {(region.LagBytes is { } lag ? $"{lag} bytes" : "")} |\n");
+            Description = "Shows the active region, its epoch, and the standby's lag.",
+            IconName = "Info",
+            IsHighlighted = true,
+        });
+        builder.AddCommand("switch", "Planned switch", SwitchAsync, HasFlag(RegionProperty.CanSwitch), new()
+        {
+            Description = "Makes the standby active without losing writes. Writes pause for a moment.",
+            IconName = "ArrowSwap",
+        });
+        builder.AddCommand("promote", "Promote", PromoteAsync, CanPromote, new()
+        {
+            Description = "Makes the standby active after the active region was lost and its write permit has expired.",
+            IconName = "ArrowUp",
+            ConfirmationMessage =
+                "Promote the standby? Writes that it has not received are lost, unless the lost region returns.",
+            Arguments =
+            [
+                new InteractionInput
+                {
+                    Name = AcceptLossArgument,
+                    Label = "Promote even if the standby was not in sync",
+                    InputType = InputType.Boolean,
+                    Value = "false",
+                },
+            ],
+        });
+        builder.AddCommand("failback", "Fail back", FailBackAsync, HasFlag(RegionProperty.CanFailBack), new()
+        {
+            Description = "Turns a lost region that has returned into the standby. "
+                + "Writes that were never replicated are saved to a file first.",
+            IconName = "ArrowUndo",
+            ConfirmationMessage =
+                "Overwrite the lost region? Afterwards, writes that were never replicated exist only in the file.",
+            Arguments =
+            [
+                new InteractionInput
+                {
+                    Name = FileArgument,
+                    Label = "File for writes that were never replicated",
+                    InputType = InputType.Text,
+                    Placeholder = "Default: a new file in the AppHost's directory",
+                },
+            ],
+        });
+        builder.AddCommand("cut-link", "Cut link", CutLinkAsync, CanCutLink, new()
+        {
+            Description = "Interrupts the network between the regions.",
+            IconName = "PlugDisconnected",
+        });
+        builder.AddCommand("heal-link", "Heal link", HealLinkAsync, HasFlag(RegionProperty.LinkCut), new()
+        {
+            Description = "Restores the network between the regions.",
+            IconName = "PlugConnected",
+        });
+    }
+
+    private static Func<CustomResourceSnapshot, bool> HasFlag(string name) => snapshot => snapshot.Find(name) is true;
+
+    private static bool HasStatus(CustomResourceSnapshot snapshot) => snapshot.Find(RegionProperty.Active) is not null;
+
+    // A promotion would be rejected while a region holds the lease.
+    private static bool CanPromote(CustomResourceSnapshot snapshot)
+        => snapshot.Find(RegionProperty.Holder) is "none" && snapshot.Find(RegionProperty.Active) is not "none";
+
+    private static bool CanCutLink(CustomResourceSnapshot snapshot)
+        => HasStatus(snapshot) && snapshot.Find(RegionProperty.LinkCut) is not true;
+
+    private static async Task<ExecuteCommandResult> StatusAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
+    {
+        var status = await ReadStatusAsync(regions, context);
+        var summary = $"{status.ActiveRegion ?? "No region"} is active, epoch {status.Epoch}. "
+            + $"{status.LeaseHolder ?? "No region"} may accept writes. "
+            + $"{status.WitnessesReady} of {status.Witnesses} witnesses are ready.";
+        var markdown = $"""
+            {summary}
+
+            | region | role | primary or main replica | servers | in sync | lag |
+            |---|---|---|---:|---|---:|
+            {string.Join('\n', status.Regions.Select(RowOf))}
+            """;
+        return CommandResults.Success(summary, markdown, CommandResultFormat.Markdown, displayImmediately: true);
+    }
+
+    private static string RowOf(RegionReport region)
+    {
+        var servers = $"{region.Head ?? "none"} | {region.ServersReached} of {region.Servers}";
+        if (region.IsActive)
+        {
+            return $"| {region.Name} | active | {servers} |  |  |";
         }
-        var summary = string.Create(CultureInfo.InvariantCulture,
-            $"{status.ActiveRegion ?? "No region"} is active, epoch {status.Epoch}. {status.LeaseHolder ?? "No region"} may accept writes. "
-            + $"{status.WitnessesReady} of {status.Witnesses} witnesses are ready.");
-        return CommandResults.Success(summary, $"{summary}\n\n{table}", CommandResultFormat.Markdown, displayImmediately: true);
+
+        var inSync = region.IsInSync ? "yes" : "no";
+        var lag = region.LagBytes is null ? "" : $"{region.LagBytes} bytes";
+        return $"| {region.Name} | standby | {servers} | {inSync} | {lag} |";
     }
 
-    private static async Task<ExecuteCommandResult> SwitchAsync(RedisRegionsResource regions, ExecuteCommandContext context)
+    private static async Task<ExecuteCommandResult> SwitchAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
     {
-        var standby = await StandbyAsync(regions, context);
-        await using var operation = Within(standby, regions, context);
-        var result = await operation.SwitchAsync(standby, context.CancellationToken);
-        return CommandResults.Success(string.Create(CultureInfo.InvariantCulture,
-            $"{result.Region} is the active region, epoch {result.Epoch}. Writes were paused for {result.Held.TotalMilliseconds:0} ms."));
-    }
-
-    private static async Task<string> StandbyAsync(RedisRegionsResource regions, ExecuteCommandContext context)
-    {
-        await using var looking = new RegionOperator(regions.OptionsFor(regions.ActiveRegion, linked: false));
-        return (await looking.StatusAsync(context.CancellationToken)).Regions.First(r => !r.IsActive).Name;
-    }
-
-    /// <summary>
-    /// Returns an operator that connects from inside a region, because the other region or the link to it may be unavailable.
-    /// </summary>
-    private static RegionOperator Within(string region, RedisRegionsResource regions, ExecuteCommandContext context)
-        => new(regions.OptionsFor(region, linked: true),
-            logger: context.Services.GetRequiredService<ILoggerFactory>().CreateLogger<RegionOperator>());
-
-    private static async Task<ExecuteCommandResult> PromoteAsync(RedisRegionsResource regions, ExecuteCommandContext context)
-    {
-        var standby = await StandbyAsync(regions, context);
-        await using var operation = Within(standby, regions, context);
-        var result = await operation.PromoteAsync(standby,
-            context.Arguments.TryGetByName(AcceptLoss, out var accept) && string.Equals(accept.Value, "true", StringComparison.OrdinalIgnoreCase),
-            context.CancellationToken);
-        return CommandResults.Success(string.Create(CultureInfo.InvariantCulture,
+        var standby = (await ReadStatusAsync(regions, context)).Standby.Name;
+        await using var regionOperator = OperatorIn(standby, regions, context);
+        var result = await regionOperator.SwitchAsync(standby, context.CancellationToken);
+        return CommandResults.Success(
             $"{result.Region} is the active region, epoch {result.Epoch}. "
-            + $"{EndPointCollection.ToString(result.Primary)} accepted writes after {result.Duration.TotalMilliseconds:0} ms."));
+            + $"Writes were paused for {result.Held.TotalMilliseconds:0} ms.");
     }
 
-    private static async Task<ExecuteCommandResult> FailBackAsync(RedisRegionsResource regions, ExecuteCommandContext context)
+    private static async Task<ExecuteCommandResult> PromoteAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
     {
-        var lost = await StandbyAsync(regions, context);
-        var file = context.Arguments.TryGetByName(LostWrites, out var named) && !string.IsNullOrWhiteSpace(named.Value) ? named.Value
-            // The file name contains the time, so that a later failback does not overwrite the file.
-            : Path.Combine(context.Services.GetRequiredService<IHostEnvironment>().ContentRootPath,
-                string.Create(CultureInfo.InvariantCulture, $"lost-writes-{lost}-{DateTime.UtcNow:yyyyMMdd-HHmmss}.ndjson"));
-        await using var operation = Within(lost, regions, context);
+        var acceptLoss = context.Arguments.TryGetByName(AcceptLossArgument, out var argument)
+            && string.Equals(argument.Value, "true", StringComparison.OrdinalIgnoreCase);
+        var standby = (await ReadStatusAsync(regions, context)).Standby.Name;
+        await using var regionOperator = OperatorIn(standby, regions, context);
+        var result = await regionOperator.PromoteAsync(standby, acceptLoss, context.CancellationToken);
+        return CommandResults.Success(
+            $"{result.Region} is the active region, epoch {result.Epoch}. "
+            + $"{EndPointCollection.ToString(result.Primary)} accepted writes "
+            + $"after {result.Duration.TotalMilliseconds:0} ms.");
+    }
+
+    private static async Task<ExecuteCommandResult> FailBackAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
+    {
+        var lost = (await ReadStatusAsync(regions, context)).Standby.Name;
+        var file = FileForLostWrites(lost, context);
+        await using var regionOperator = OperatorIn(lost, regions, context);
         var copy = Directory.CreateTempSubdirectory("aspireredis-aof-").FullName;
         try
         {
-            var result = await operation.FailbackAsync(lost, file, FilesAsync, context.CancellationToken);
-            return CommandResults.Success(string.Create(CultureInfo.InvariantCulture,
-                $"{result.Region} is a standby again. {result.Writes} writes that were never replicated are in {result.File}."));
+            var result = await regionOperator.FailbackAsync(lost, file, LocateFilesAsync, context.CancellationToken);
+            return CommandResults.Success(
+                $"{result.Region} is a standby again. "
+                + $"{result.Writes} writes that were never replicated are in {result.File}.");
         }
         finally
         {
             Directory.Delete(copy, recursive: true);
         }
 
-        Task<string> FilesAsync(EndPoint server, string directory, CancellationToken cancellationToken)
+        Task<string> LocateFilesAsync(EndPoint server, string directory, CancellationToken cancellationToken)
         {
             var deployment = lost == regions.ActiveRegion ? regions.Active : regions.Standby;
-            var node = deployment.Nodes.First(n => $"{deployment.NodeOf(n).Address}" == EndPointCollection.ToString(server));
-            return deployment.Runtime.FilesAsync(deployment.States.InstanceOf(node) ?? "", directory, copy, cancellationToken);
+            var node = deployment.ResourceOf(deployment.Layout.NodeAt(server)!);
+            var instance = deployment.States.InstanceOf(node) ?? "";
+            return deployment.Runtime.FilesAsync(instance, directory, copy, cancellationToken);
         }
     }
 
-    private static async Task<ExecuteCommandResult> SetLinkAsync(RedisRegionsResource regions, ExecuteCommandContext context, bool isCut)
+    private static string FileForLostWrites(string region, ExecuteCommandContext context)
     {
-        if (isCut)
+        if (context.Arguments.TryGetByName(FileArgument, out var file) && !string.IsNullOrWhiteSpace(file.Value))
         {
-            regions.Link.Cut();
+            return file.Value;
         }
-        else
-        {
-            regions.Link.Heal();
-        }
-        // Publishes the change immediately. Otherwise, the dashboard would enable the opposite command up to a second later.
-        await context.Services.GetRequiredService<ResourceNotificationService>()
-            .PublishUpdateAsync(regions, snapshot => snapshot.With(ShownProperty.Flag(RegionProperty.LinkCut, "Link cut", isCut)));
-        return CommandResults.Success(isCut ? "The link is cut." : "The link is restored.");
+
+        // The file name contains the time, so that a later failback does not overwrite the file.
+        var name = $"lost-writes-{region}-{DateTime.UtcNow:yyyyMMdd-HHmmss}.ndjson";
+        return Path.Combine(context.Get<IHostEnvironment>().ContentRootPath, name);
+    }
+
+    private static async Task<ExecuteCommandResult> CutLinkAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
+    {
+        regions.Link.Cut();
+        await context.PublishAsync(regions, RegionProperty.LinkCutFlag(true));
+        return CommandResults.Success("The link is cut.");
+    }
+
+    private static async Task<ExecuteCommandResult> HealLinkAsync(
+        RedisRegionsResource regions,
+        ExecuteCommandContext context)
+    {
+        regions.Link.Heal();
+        await context.PublishAsync(regions, RegionProperty.LinkCutFlag(false));
+        return CommandResults.Success("The link is restored.");
+    }
+
+    private static async Task<RegionStatus> ReadStatusAsync(RedisRegionsResource regions, ExecuteCommandContext context)
+    {
+        await using var regionOperator = new RegionOperator(regions.OptionsFor(regions.ActiveRegion, linked: false));
+        return await regionOperator.StatusAsync(context.CancellationToken);
     }
 
     /// <summary>
-    /// Returns true if the resource shows the property with this value. With null, returns true if it does not show the property.
+    /// Returns an operator that connects from inside a region, because the other region or the link to it may be unavailable.
     /// </summary>
-    private static bool Shows(UpdateCommandStateContext context, string property, string? value)
-        => context.ResourceSnapshot.Properties.FirstOrDefault(p => p.Name == property)?.Value as string == value;
+    private static RegionOperator OperatorIn(string region, RedisRegionsResource regions, ExecuteCommandContext context)
+        => new(regions.OptionsFor(region, linked: true), logger: context.Get<ILogger<RegionOperator>>());
 }

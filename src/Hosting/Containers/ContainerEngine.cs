@@ -20,7 +20,9 @@ internal sealed class ContainerEngine
         // Aspire reads the same settings to choose its engine.
         var chosen = configuration["ASPIRE_CONTAINER_RUNTIME"] ?? configuration["DOTNET_ASPIRE_CONTAINER_RUNTIME"];
         string[] clients = string.IsNullOrWhiteSpace(chosen) ? ["docker", "podman"] : [chosen];
-        return clients.Select(client => new ContainerEngine(client)).FirstOrDefault(engine => engine.Answers());
+        return clients
+            .Select(client => new ContainerEngine(client))
+            .FirstOrDefault(engine => engine.IsRunning());
     }
 
     /// <summary>Runs a command and returns its output.</summary>
@@ -30,7 +32,15 @@ internal sealed class ContainerEngine
     public Task<string> RunAsync(CancellationToken cancellationToken, params string[] arguments)
         => ExternalProgram.RunAsync(Client, arguments, cancellationToken);
 
-    private bool Answers()
+    /// <summary>Runs a command and returns the lines of its output that are not empty.</summary>
+    /// <inheritdoc cref="RunAsync" path="/exception"/>
+    public async Task<string[]> ListAsync(CancellationToken cancellationToken, params string[] arguments)
+    {
+        var output = await RunAsync(cancellationToken, arguments);
+        return output.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+    }
+
+    private bool IsRunning()
     {
         try
         {

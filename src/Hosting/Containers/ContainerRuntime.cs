@@ -40,10 +40,10 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         exec redis-server /data/redis.conf "$@"
         """;
 
-    private static readonly TimeSpan s_cleanUpBound = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_cleanUpTimeout = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_cleanUpInterval = TimeSpan.FromMilliseconds(250);
 
-    private readonly string _run = Guid.NewGuid().ToString("N")[..8];
+    private readonly string _runId = Guid.NewGuid().ToString("N")[..8];
     private readonly Dictionary<string, string> _connected = [];
     private ContainerEngine? _engine;
     private RedisContainerNetwork? _network;
@@ -55,54 +55,35 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     public string ThisMachine => _network?.Gateway
         ?? throw new InvalidOperationException("The container network does not exist until the application starts.");
 
-    public string CertificateDirectory => Path.Combine(Path.GetTempPath(), $"aspireredis-tls-{_run}");
+    public string CertificateDirectory => Path.Combine(Path.GetTempPath(), $"aspireredis-tls-{_runId}");
 
     public string? CertificateDirectoryOnNodes => $"/{ConfigurationDirectory}";
 
     public IResourceBuilder<IRedisNodeResource> AddNode(
-        IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string nodeName, RedisRole role)
+        IDistributedApplicationBuilder builder,
+        RedisDeploymentResource deployment,
+        string nodeName,
+        RedisRole role)
     {
         var port = PortAllocator.Next();
+        var node = new RedisNodeContainer(deployment.ResourceNameOf(nodeName), nodeName, role, deployment);
         return builder
-            .AddResource(new RedisNodeContainer($"{deployment.Name}-{nodeName}", nodeName, role, deployment))
+            .AddResource(node)
             .WithImage(RedisImageTags.Image, RedisImageTags.Tag)
             .WithImageRegistry(RedisImageTags.Registry)
             // Without Aspire's proxy, the port stays the same after a restart. The endpoint map depends on this.
-            .WithEndpoint(port: port, targetPort: PortInside(deployment, role, port), scheme: "redis", name: RedisNodeEndpoint.Name,
+            .WithEndpoint(
+                port: port,
+                // The configuration of a lock node contains its published port.
+                targetPort: deployment.NodesReachEachOther ? PortOf(role) : port,
+                scheme: "redis",
+                name: RedisNodeEndpoint.Name,
                 isProxied: false)
             // A restart creates a new container, but the volume keeps the data and the current role.
             .WithVolume(VolumeOfRun(deployment, nodeName), DataDirectory)
             .WithEntrypoint("/bin/sh")
-            .WithArgs(async context =>
-            {
-                var topology = await deployment.PreparedAsync(context.CancellationToken);
-                var node = topology.Nodes.First(n => n.Name == nodeName);
-                string[] options = role == RedisRole.Sentinel ? ["--sentinel"] : [];
-                var replicaOf = await ReturningServer.ArgumentsAsync(deployment, node, context.CancellationToken);
-                foreach (var argument in (string[])["-c", StartScript, nodeName, deployment.NodesReachEachOther ? node.Host : "",
-                    .. options, .. replicaOf])
-                {
-                    context.Args.Add(argument);
-                }
-            })
-            .WithContainerFiles("/", async (_, token) =>
-            {
-                var topology = await deployment.PreparedAsync(token);
-                var text = topology.ConfigurationText(topology.Nodes.First(n => n.Name == nodeName), DataDirectory);
-                return
-                [
-                    new ContainerDirectory
-                    {
-                        Name = ConfigurationDirectory,
-                        Entries = [Secret("redis.conf", text), .. topology.Tls is { } tls
-                            ? (ContainerFile[])[
-                                Secret("redis.crt", await File.ReadAllTextAsync(tls.CertificateFile, token)),
-                                Secret("redis.key", await File.ReadAllTextAsync(tls.KeyFile, token)),
-                                Secret("ca.crt", await File.ReadAllTextAsync(tls.CaFile, token))]
-                            : []],
-                    },
-                ];
-            });
+            .WithArgs(context => AddArgumentsAsync(node, context))
+            .WithContainerFiles("/", (_, token) => CreateFilesAsync(node, token));
     }
 
     public void KeepData(IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string? directory)
@@ -119,44 +100,54 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         foreach (var node in deployment.Nodes.OfType<RedisNodeContainer>())
         {
             var container = builder.CreateResourceBuilder(node);
-            node.Annotations.Remove(node.Annotations.OfType<ContainerMountAnnotation>().Single(m => m.Target == DataDirectory));
+            node.Annotations.Remove(DataMountOf(node));
             container.WithVolume(VolumeNameGenerator.Generate(container, "data"), DataDirectory);
         }
     }
 
-    public async Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    public async Task<KeptData?> FindKeptDataAsync(
+        RedisDeploymentResource deployment,
+        CancellationToken cancellationToken)
     {
-        var volumes = deployment.Nodes.ToDictionary(
-            n => n.NodeName, n => n.Annotations.OfType<ContainerMountAnnotation>().Single(m => m.Target == DataDirectory).Source!);
-        var existing = (await Engine.RunAsync(cancellationToken, "volume", "ls", "--quiet")).Split('\n', StringSplitOptions.TrimEntries);
-        return volumes.Values.Intersect(existing).Any() && deployment.Nodes[0].TryGetContainerImageName(out var image)
-            ? new KeptData([Engine.Client, "run", "--rm", "--network=none", "--entrypoint=sh",
-                .. volumes.Select(v => $"--volume={v.Value}:/kept/{v.Key}"), image], "/kept")
-            : null;
+        var volumes = deployment.Nodes.ToDictionary(node => node.NodeName, node => DataMountOf(node).Source!);
+        var existing = await Engine.ListAsync(cancellationToken, "volume", "ls", "--quiet");
+        if (!volumes.Values.Intersect(existing).Any() || !deployment.Nodes[0].TryGetContainerImageName(out var image))
+        {
+            return null;
+        }
+
+        var mounts = volumes.Select(volume => $"--volume={volume.Value}:/kept/{volume.Key}");
+        string[] shell = [Engine.Client, "run", "--rm", "--network=none", "--entrypoint=sh", .. mounts, image];
+        return new KeptData(shell, "/kept");
     }
 
     public async Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
-        const string AllAddresses = "* -::*";
         _engine = ContainerEngine.Find(configuration)
             ?? throw new InvalidOperationException(
-                $"{deployment.Name} runs in containers, but no container engine is running. Start Docker or Podman, or set "
-                + $"{RedisModeSetting.Key} to executable.");
+                $"{deployment.Name} runs in containers, but no container engine is running. "
+                + $"Start Docker or Podman, or set {RedisModeSetting.Key} to executable.");
         await OrphanedContainerCleanup.RemoveAsync(_engine, cancellationToken);
         await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
-        if (!deployment.NodesReachEachOther)
+        if (deployment.NodesReachEachOther)
         {
-            return await deployment.LayOutAsync(
-                (name, _) => new RedisAddress("127.0.0.1", deployment.Nodes.First(n => n.NodeName == name).HostPort()), _ => BusPort, AllAddresses,
+            var suffix = deployment.KeepsData ? configuration["AppHost:Sha256"]![..10].ToLowerInvariant() : _runId;
+            _network = await RedisContainerNetwork.CreateAsync(
+                _engine,
+                $"aspireredis-{deployment.Name}-{suffix}",
+                deployment.KeepsData,
                 cancellationToken);
         }
-        var suffix = deployment.KeepsData ? configuration["AppHost:Sha256"]![..10].ToLowerInvariant() : _run;
-        _network = await RedisContainerNetwork.CreateAsync(_engine, $"aspireredis-{deployment.Name}-{suffix}", deployment.KeepsData,
-            cancellationToken);
-        var names = deployment.Nodes.Select(n => n.NodeName).ToList();
-        return await deployment.LayOutAsync(
-            (name, role) => new RedisAddress(_network.AddressOf(names.IndexOf(name)), PortInside(deployment, role, 0)), _ => BusPort,
-            AllAddresses, cancellationToken);
+
+        return await deployment.LayOutAsync(AddressOf, _ => BusPort, bind: "* -::*", cancellationToken);
+
+        RedisAddress AddressOf(string nodeName, RedisRole role)
+        {
+            var (index, node) = deployment.Nodes.Index().First(n => n.Item.NodeName == nodeName);
+            return _network is null
+                ? new RedisAddress("127.0.0.1", node.HostPort())
+                : new RedisAddress(_network.AddressOf(index), PortOf(role));
+        }
     }
 
     public RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node) => new("127.0.0.1", resource.HostPort());
@@ -173,12 +164,17 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     public Task KillAsync(string instance, CancellationToken cancellationToken)
         => Engine.RunAsync(cancellationToken, "kill", "--signal", "KILL", instance);
 
-    public Task FreezeAsync(string instance, CancellationToken cancellationToken) => Engine.RunAsync(cancellationToken, "pause", instance);
+    public Task FreezeAsync(string instance, CancellationToken cancellationToken)
+        => Engine.RunAsync(cancellationToken, "pause", instance);
 
     public Task UnfreezeAsync(string instance, CancellationToken cancellationToken)
         => Engine.RunAsync(cancellationToken, "unpause", instance);
 
-    public async Task<string> FilesAsync(string instance, string directory, string copyTo, CancellationToken cancellationToken)
+    public async Task<string> FilesAsync(
+        string instance,
+        string directory,
+        string copyTo,
+        CancellationToken cancellationToken)
     {
         await Engine.RunAsync(cancellationToken, "cp", $"{instance}:{directory}/.", copyTo);
         return copyTo;
@@ -190,36 +186,79 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         {
             return;
         }
+
         // Aspire removes the containers at the same time. Until Aspire has finished, the engine may reject these commands.
         var clock = Stopwatch.StartNew();
         while (true)
         {
             try
             {
-                await RemoveRunAsync(_engine, [.. deployment.Nodes.Select(n => VolumeOfRun(deployment, n.NodeName))]);
+                await RemoveRunAsync([.. deployment.Nodes.Select(n => VolumeOfRun(deployment, n.NodeName))]);
                 return;
             }
             catch (InvalidOperationException)
             {
-                if (clock.Elapsed > s_cleanUpBound)
+                if (clock.Elapsed > s_cleanUpTimeout)
                 {
                     // The next run removes the remaining resources.
                     return;
                 }
             }
+
             await Task.Delay(s_cleanUpInterval);
         }
     }
 
-    private async Task RemoveRunAsync(ContainerEngine engine, string[] volumes)
+    private static async Task AddArgumentsAsync(RedisNodeContainer resource, CommandLineArgsCallbackContext context)
     {
-        var filters = volumes.SelectMany(v => (string[])["--filter", $"volume={v}"]);
-        var listed = await engine.RunAsync(CancellationToken.None, ["ps", "--all", "--quiet", .. filters]);
-        if (listed.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) is { Length: > 0 } containers)
+        var deployment = resource.Deployment;
+        await deployment.PreparedAsync(context.CancellationToken);
+        var node = deployment.NodeOf(resource);
+
+        var fixedAddress = deployment.NodesReachEachOther ? node.Host : "";
+        List<string> arguments = ["-c", StartScript, node.Name, fixedAddress];
+        if (node.Role == RedisRole.Sentinel)
         {
-            await engine.RunAsync(CancellationToken.None, ["rm", "--force", .. containers]);
+            arguments.Add("--sentinel");
         }
-        await engine.RunAsync(CancellationToken.None, ["volume", "rm", "--force", .. volumes]);
+
+        arguments.AddRange(await ReturningServer.ArgumentsAsync(deployment, node, context.CancellationToken));
+        foreach (var argument in arguments)
+        {
+            context.Args.Add(argument);
+        }
+    }
+
+    private static async Task<IEnumerable<ContainerFileSystemItem>> CreateFilesAsync(
+        RedisNodeContainer resource,
+        CancellationToken token)
+    {
+        var layout = await resource.Deployment.PreparedAsync(token);
+        var node = resource.Deployment.NodeOf(resource);
+        List<ContainerFile> files = [PrivateFile("redis.conf", layout.ConfigurationText(node, DataDirectory))];
+        if (layout.Tls is { } tls)
+        {
+            files.Add(PrivateFile("redis.crt", await File.ReadAllTextAsync(tls.CertificateFile, token)));
+            files.Add(PrivateFile("redis.key", await File.ReadAllTextAsync(tls.KeyFile, token)));
+            files.Add(PrivateFile("ca.crt", await File.ReadAllTextAsync(tls.CaFile, token)));
+        }
+
+        return [new ContainerDirectory { Name = ConfigurationDirectory, Entries = files }];
+    }
+
+    private static ContainerMountAnnotation DataMountOf(IResource node)
+        => node.Annotations.OfType<ContainerMountAnnotation>().Single(mount => mount.Target == DataDirectory);
+
+    private async Task RemoveRunAsync(string[] volumes)
+    {
+        var filters = volumes.SelectMany(volume => new[] { "--filter", $"volume={volume}" });
+        var containers = await Engine.ListAsync(CancellationToken.None, ["ps", "--all", "--quiet", .. filters]);
+        if (containers.Length > 0)
+        {
+            await Engine.RunAsync(CancellationToken.None, ["rm", "--force", .. containers]);
+        }
+
+        await Engine.RunAsync(CancellationToken.None, ["volume", "rm", "--force", .. volumes]);
         if (_network is not null)
         {
             await _network.RemoveAsync(CancellationToken.None);
@@ -227,18 +266,19 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     }
 
     /// <summary>Returns a file that only its owner can read, because it can contain a password or a private key.</summary>
-    private static ContainerFile Secret(string name, string text)
-        => new() { Name = name, Contents = text, Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite };
+    private static ContainerFile PrivateFile(string name, string text) => new()
+    {
+        Name = name,
+        Contents = text,
+        Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+    };
 
     private string VolumeOfRun(RedisDeploymentResource deployment, string nodeName)
-        => $"{OrphanedContainerCleanup.VolumePrefix}{_run}-{deployment.Name}-{nodeName}";
+        => $"{OrphanedContainerCleanup.VolumePrefix}{_runId}-{deployment.Name}-{nodeName}";
 
     private ContainerEngine Engine => _engine
         ?? throw new InvalidOperationException("The container engine is unknown until the application starts.");
 
-    /// <summary>
-    /// Returns the port inside the container. For lock nodes, this is the published port, because their configuration contains it.
-    /// </summary>
-    private static int PortInside(RedisDeploymentResource deployment, RedisRole role, int hostPort)
-        => !deployment.NodesReachEachOther ? hostPort : role == RedisRole.Sentinel ? SentinelPort : ServerPort;
+    /// <summary>Returns the port of a node in the deployment's network.</summary>
+    private static int PortOf(RedisRole role) => role == RedisRole.Sentinel ? SentinelPort : ServerPort;
 }

@@ -13,22 +13,26 @@ internal static class OrphanedContainerCleanup
 
     // While another AppHost is starting, its networks and volumes have no containers yet. The minimum age protects these networks and
     // volumes from removal.
-    private static readonly TimeSpan s_age = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan s_minAge = TimeSpan.FromMinutes(10);
 
     /// <summary>Removes networks and volumes that are more than ten minutes old and not used by any container.</summary>
     public static async Task RemoveAsync(ContainerEngine engine, CancellationToken cancellationToken)
     {
-        await engine.RunAsync(cancellationToken, "network", "prune", "--force", "--filter", $"label={NetworkLabel}", "--filter",
-            string.Create(CultureInfo.InvariantCulture, $"until={s_age.TotalMinutes:0}m"));
-        var volumes = await engine.RunAsync(cancellationToken, "volume", "ls", "--quiet", "--filter", "dangling=true", "--filter",
-            $"name={VolumePrefix}");
-        foreach (var volume in volumes.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
+        await engine.RunAsync(
+            cancellationToken,
+            "network", "prune", "--force",
+            "--filter", $"label={NetworkLabel}",
+            "--filter", $"until={s_minAge.TotalMinutes:0}m");
+        var volumes = await engine.ListAsync(
+            cancellationToken,
+            "volume", "ls", "--quiet",
+            "--filter", "dangling=true",
+            "--filter", $"name={VolumePrefix}");
+        foreach (var volume in volumes)
         {
             try
             {
-                var created = await engine.RunAsync(cancellationToken, "volume", "inspect", "--format", "{{.CreatedAt}}", volume);
-                if (DateTimeOffset.TryParse(created, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
-                    && DateTimeOffset.UtcNow - time > s_age)
+                if (await IsOldAsync(engine, volume, cancellationToken))
                 {
                     await engine.RunAsync(cancellationToken, "volume", "rm", volume);
                 }
@@ -38,5 +42,12 @@ internal static class OrphanedContainerCleanup
                 // Another AppHost has removed the volume or started to use it.
             }
         }
+    }
+
+    private static async Task<bool> IsOldAsync(ContainerEngine engine, string volume, CancellationToken token)
+    {
+        var created = await engine.RunAsync(token, "volume", "inspect", "--format", "{{.CreatedAt}}", volume);
+        return DateTimeOffset.TryParse(created, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var at)
+            && DateTimeOffset.UtcNow - at > s_minAge;
     }
 }

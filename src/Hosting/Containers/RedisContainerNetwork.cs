@@ -16,8 +16,8 @@ internal sealed class RedisContainerNetwork
     // The first addresses are reserved for the gateway and, in some engines, for the engine itself.
     private const int FirstHost = 10;
     private const int GatewayHost = 1;
-    private const int Attempts = 5;
-    private const int AddressAttempts = 40;
+    private const int MaxCreateAttempts = 5;
+    private const int MaxConnectAttempts = 40;
 
     private static readonly TimeSpan s_addressInterval = TimeSpan.FromMilliseconds(250);
 
@@ -33,26 +33,32 @@ internal sealed class RedisContainerNetwork
     }
 
     /// <summary>Creates the network. If <paramref name="keep"/> is true, reuses the network of an earlier run.</summary>
-    public static async Task<RedisContainerNetwork> CreateAsync(ContainerEngine engine, string name, bool keep,
+    public static async Task<RedisContainerNetwork> CreateAsync(
+        ContainerEngine engine,
+        string name,
+        bool keep,
         CancellationToken cancellationToken)
     {
         if (keep && await ExistsAsync(engine, name, cancellationToken))
         {
-            return new(engine, name, await SubnetAsync(engine, name, cancellationToken));
+            return new(engine, name, await ReadSubnetAsync(engine, name, cancellationToken));
         }
+
         for (var attempt = 1; ; attempt++)
         {
             // First creates a network without a subnet, because only the engine knows which subnets are free.
             await engine.RunAsync(cancellationToken, "network", "create", name);
-            var subnet = await SubnetAsync(engine, name, cancellationToken);
+            var subnet = await ReadSubnetAsync(engine, name, cancellationToken);
             await engine.RunAsync(cancellationToken, "network", "rm", name);
             try
             {
                 string[] label = keep ? [] : ["--label", OrphanedContainerCleanup.NetworkLabel];
-                await engine.RunAsync(cancellationToken, ["network", "create", "--internal", "--subnet", subnet, .. label, name]);
+                await engine.RunAsync(
+                    cancellationToken,
+                    ["network", "create", "--internal", "--subnet", subnet, .. label, name]);
                 return new(engine, name, subnet);
             }
-            catch (InvalidOperationException) when (attempt < Attempts)
+            catch (InvalidOperationException) when (attempt < MaxCreateAttempts)
             {
                 // Another network has taken the subnet in the meantime, so the next attempt uses a different one.
             }
@@ -71,17 +77,16 @@ internal sealed class RedisContainerNetwork
         {
             try
             {
-                await _engine.RunAsync(cancellationToken, "network", "connect", "--ip", node.Host, _name, containerId);
+                await _engine.RunAsync(
+                    cancellationToken, "network", "connect", "--ip", node.Host, _name, containerId);
                 return;
             }
-            catch (InvalidOperationException e) when (e.Message.Contains("in use", StringComparison.OrdinalIgnoreCase)
-                && attempt < AddressAttempts)
+            catch (InvalidOperationException e) when (Mentions(e, "in use") && attempt < MaxConnectAttempts)
             {
                 // The node's previous container is still stopping and uses the address.
                 await Task.Delay(s_addressInterval, cancellationToken);
             }
-            catch (InvalidOperationException e) when (e.Message.Contains("already", StringComparison.OrdinalIgnoreCase)
-                && !e.Message.Contains("in use", StringComparison.OrdinalIgnoreCase))
+            catch (InvalidOperationException e) when (Mentions(e, "already") && !Mentions(e, "in use"))
             {
                 // The container was restarted manually and is still connected.
                 return;
@@ -106,10 +111,22 @@ internal sealed class RedisContainerNetwork
         return new IPAddress(address).ToString();
     }
 
-    private static async Task<bool> ExistsAsync(ContainerEngine engine, string name, CancellationToken cancellationToken)
-        => (await engine.RunAsync(cancellationToken, "network", "ls", "--format", "{{.Name}}")).Split('\n').Any(n => n.Trim() == name);
+    private static bool Mentions(Exception e, string text)
+        => e.Message.Contains(text, StringComparison.OrdinalIgnoreCase);
 
-    private static async Task<string> SubnetAsync(ContainerEngine engine, string name, CancellationToken cancellationToken)
+    private static async Task<bool> ExistsAsync(
+        ContainerEngine engine,
+        string name,
+        CancellationToken cancellationToken)
+    {
+        var names = await engine.ListAsync(cancellationToken, "network", "ls", "--format", "{{.Name}}");
+        return names.Contains(name);
+    }
+
+    private static async Task<string> ReadSubnetAsync(
+        ContainerEngine engine,
+        string name,
+        CancellationToken cancellationToken)
     {
         using var json = JsonDocument.Parse(await engine.RunAsync(cancellationToken, "network", "inspect", name));
         var network = json.RootElement[0];

@@ -4,7 +4,11 @@ using AspireRedis.Hosting.Resources;
 namespace AspireRedis.Hosting.Containers;
 
 /// <summary>A node that runs in a container.</summary>
-internal sealed class RedisNodeContainer(string name, string nodeName, RedisRole firstRole, RedisDeploymentResource deployment)
+internal sealed class RedisNodeContainer(
+    string name,
+    string nodeName,
+    RedisRole firstRole,
+    RedisDeploymentResource deployment)
     : ContainerResource(name), IRedisNodeResource
 {
     private EndpointReference? _primaryEndpoint;

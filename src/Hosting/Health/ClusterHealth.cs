@@ -1,4 +1,3 @@
-using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
@@ -8,54 +7,74 @@ namespace AspireRedis.Hosting.Health;
 /// <summary>Checks a cluster. A cluster is healthy if every slot has a primary, all nodes agree, and every replica is in sync.</summary>
 internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHealth(cluster)
 {
-    private const string NoSlots = "no slots";
-
-    private readonly Dictionary<string, RedisNode> _primaries = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, RedisNode> _primaries = [];
     private int _failovers;
 
-    public override DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger)
+    public override DeploymentStatus Describe(NodeReports reports, ILogger logger)
     {
-        var options = cluster.Options;
-        // After a failover, the old primary can come back and still claim its slots. The node with the highest epoch is the current
-        // primary.
-        var primaries = reports.Where(r => r.Value is { IsPrimary: true, Slots.Count: > 0 })
-            .GroupBy(r => RedisClusterTopology.ShardOf(r.Key), StringComparer.Ordinal)
-            .Select(shard => (Shard: shard.Key, Primary: shard.MaxBy(r => r.Value!.ConfigEpoch)))
-            .OrderBy(shard => shard.Shard, StringComparer.Ordinal).ToList();
-        foreach (var (shard, (primary, report)) in primaries)
+        var shards = ShardsWithSlots(reports);
+        CountFailovers(shards, logger);
+
+        var servedSlots = shards.Sum(shard => shard.Report.Slots!.Sum(range => range.Count));
+        var status = new DeploymentStatus(servedSlots == 0 ? "No primary" : null);
+        status.Show("redis.slots", "Slots with a primary", $"{servedSlots} of {RedisClusterTopology.SlotCount}");
+        foreach (var (name, primary, report) in shards)
         {
-            if (_primaries.TryGetValue(shard, out var former) && former != primary)
+            var slots = DashboardProperty.Text(report.Slots!);
+            status.Show($"redis.{name}", name, $"{cluster.NameOf(primary)}, {slots}");
+
+            // The dashboard shows URLs by default, but not these properties.
+            var url = NodeUrl.Of(cluster, primary, $"{cluster.NameOf(primary)}: {slots}");
+            status.Urls.Add(url with { Name = $"{RedisNodeEndpoint.Name}-{status.Urls.Count}" });
+        }
+
+        // Aspire keeps the last value of a property, so shards that have lost all their slots also need an update.
+        foreach (var name in _primaries.Keys.Except(shards.Select(shard => shard.Name)))
+        {
+            if (RedisClusterControl.PrimaryOf(name, reports) is not null)
+            {
+                status.Show($"redis.{name}", name, "no slots");
+            }
+        }
+
+        var inSync = reports.Values.Count(r => r is { LinkUp: true });
+        var replicas = cluster.Shards * cluster.Options.ReplicasPerPrimary;
+        status.Show("redis.replicas_in_sync", "Replicas in sync", $"{inSync} of {replicas}");
+        status.Show("redis.failovers", "Failovers seen", _failovers);
+        status.Properties.Add(new("redis.node_timeout_ms", (long)cluster.Options.NodeTimeout.TotalMilliseconds));
+        return status;
+    }
+
+    // After a failover, the old primary can come back and still claim its slots. The node with the highest epoch is the current
+    // primary.
+    private static List<Shard> ShardsWithSlots(NodeReports reports)
+        => reports
+            .Where(r => r.Value is { IsPrimary: true, Slots.Count: > 0 })
+            .Select(r => new Shard(RedisClusterTopology.ShardOf(r.Key), r.Key, r.Value!))
+            .OrderBy(shard => shard.Name, StringComparer.Ordinal)
+            .ThenByDescending(shard => shard.Report.ConfigEpoch)
+            .DistinctBy(shard => shard.Name)
+            .ToList();
+
+    private void CountFailovers(List<Shard> shards, ILogger logger)
+    {
+        foreach (var (name, primary, report) in shards)
+        {
+            if (_primaries.TryGetValue(name, out var former) && former != primary)
             {
                 _failovers++;
                 logger.LogInformation(
-                    "Failover: {Primary} replaced {Former} as the primary of slots {Slots} (configuration epoch {Epoch}).",
-                    NameOf(primary), NameOf(former), ShownProperty.Text(report!.Slots!), report.ConfigEpoch);
+                    "Failover: {Primary} replaced {Former} as the primary of slots {Slots} "
+                    + "(configuration epoch {Epoch}).",
+                    cluster.NameOf(primary),
+                    cluster.NameOf(former),
+                    DashboardProperty.Text(report.Slots!),
+                    report.ConfigEpoch);
             }
-            _primaries[shard] = primary;
+
+            _primaries[name] = primary;
         }
-        // Aspire keeps the last value of a property, so shards that have lost all their slots also need an update.
-        var emptied = _primaries.Keys.Except(primaries.Select(p => p.Shard), StringComparer.Ordinal)
-            .Where(shard => RedisClusterControl.PrimaryOf(shard, reports) is { } primary && reports[primary] is { Slots.Count: 0 });
-        var served = primaries.Sum(p => p.Primary.Value!.Slots!.Sum(r => r.Count));
-        var inSync = reports.Values.Count(r => r is { IsPrimary: false, LinkUp: true });
-        return new(
-        [
-            ShownProperty.Highlighted("redis.slots", "Slots with a primary", $"{served} of {RedisClusterTopology.SlotCount}"),
-            .. primaries.Select(p => ShownProperty.Highlighted(
-                $"redis.{p.Shard}", p.Shard, $"{NameOf(p.Primary.Key)}, {ShownProperty.Text(p.Primary.Value!.Slots!)}")),
-            .. emptied.Select(shard => ShownProperty.Highlighted($"redis.{shard}", shard, NoSlots)),
-            ShownProperty.Highlighted(
-                "redis.replicas_in_sync", "Replicas in sync", $"{inSync} of {cluster.Shards * options.ReplicasPerPrimary}"),
-            ShownProperty.Highlighted("redis.failovers", "Failovers seen", _failovers),
-            new ResourcePropertySnapshot("redis.node_timeout_ms", (long)options.NodeTimeout.TotalMilliseconds),
-        ],
-        // The dashboard shows URLs by default, but not these properties.
-        [.. primaries.Select((p, i) => NodeUrl.Of(Deployment, p.Primary.Key, $"{NameOf(p.Primary.Key)}: {ShownProperty.Text(p.Primary.Value!.Slots!)}") with
-        {
-            Name = $"{RedisNodeEndpoint.Name}-{i}",
-        })],
-        served == 0 ? "No primary" : null);
     }
 
-    private string NameOf(RedisNode node) => Deployment.ResourceOf(node).Name;
+    private sealed record Shard(string Name, RedisNode Primary, RedisNodeReport Report);
 }

@@ -12,10 +12,11 @@ internal abstract class DeploymentHealth(RedisDeploymentResource deployment)
     /// <summary>Checks the whole deployment.</summary>
     /// <returns>Null if the deployment is healthy; otherwise, the first problem found.</returns>
     /// <exception cref="InvalidOperationException">The nodes have no addresses yet.</exception>
-    public virtual Task<string?> MissingAsync(CancellationToken cancellationToken) => Deployment.Probe.MissingAsync(cancellationToken);
+    public virtual Task<string?> FindProblemAsync(CancellationToken cancellationToken)
+        => Deployment.Probe.FindProblemAsync(cancellationToken);
 
     /// <summary>Summarizes the reports of the nodes. Not safe for concurrent use.</summary>
     /// <param name="reports">A report for each node; null for a node that does not respond.</param>
     /// <param name="logger">The logger for failovers.</param>
-    public abstract DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger);
+    public abstract DeploymentStatus Describe(NodeReports reports, ILogger logger);
 }

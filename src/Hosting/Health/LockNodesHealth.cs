@@ -1,4 +1,3 @@
-using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
 
@@ -7,20 +6,26 @@ namespace AspireRedis.Hosting.Health;
 /// <summary>Checks lock nodes, which are healthy if a majority responds. Redlock needs no more.</summary>
 internal sealed class LockNodesHealth(RedlockNodesResource locks) : DeploymentHealth(locks)
 {
-    public override async Task<string?> MissingAsync(CancellationToken cancellationToken)
+    public override async Task<string?> FindProblemAsync(CancellationToken cancellationToken)
     {
-        var count = (await locks.Probe.ReportAsync(cancellationToken)).Values.Count(report => report is not null);
-        return IsMajority(count) ? null : $"Only {count} of {locks.Nodes.Count} lock nodes respond, but Redlock needs a majority";
+        var count = CountResponding(await locks.Probe.ReportAsync(cancellationToken));
+        if (IsMajority(count))
+        {
+            return null;
+        }
+
+        return $"Only {count} of {locks.Nodes.Count} lock nodes respond, but Redlock needs a majority";
     }
 
-    public override DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger)
+    public override DeploymentStatus Describe(NodeReports reports, ILogger logger)
     {
-        var answering = locks.Topology.LockNodes.Count(n => reports[n] is not null);
-        return new(
-            [ShownProperty.Highlighted("redis.answering", "Nodes that respond", $"{answering} of {Deployment.Nodes.Count}")],
-            [],
-            IsMajority(answering) ? null : "No majority");
+        var count = CountResponding(reports);
+        var status = new DeploymentStatus(IsMajority(count) ? null : "No majority");
+        status.Show("redis.answering", "Nodes that respond", $"{count} of {locks.Nodes.Count}");
+        return status;
     }
+
+    private static int CountResponding(NodeReports reports) => reports.Values.Count(report => report is not null);
 
     private bool IsMajority(int count) => count > Deployment.Nodes.Count / 2;
 }

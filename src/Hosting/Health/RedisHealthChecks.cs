@@ -7,14 +7,18 @@ namespace AspireRedis.Hosting.Health;
 /// <summary>Registers health checks that query Redis without changing anything.</summary>
 internal static class RedisHealthChecks
 {
-    /// <summary>Registers a health check. <paramref name="missing"/> returns the problem, or null if there is none.</summary>
-    public static string Add(IDistributedApplicationBuilder builder, string key, Func<CancellationToken, Task<string?>> missing)
+    /// <summary>Registers a health check. <paramref name="findProblem"/> returns the problem, or null if there is none.</summary>
+    public static string Add(
+        IDistributedApplicationBuilder builder,
+        string key,
+        Func<CancellationToken, Task<string?>> findProblem)
     {
         builder.Services.AddHealthChecks().AddAsyncCheck(key, async token =>
         {
             try
             {
-                return await missing(token) is { } what ? HealthCheckResult.Unhealthy(what) : HealthCheckResult.Healthy();
+                var problem = await findProblem(token);
+                return problem is null ? HealthCheckResult.Healthy() : HealthCheckResult.Unhealthy(problem);
             }
             catch (InvalidOperationException e)
             {

@@ -4,6 +4,7 @@ using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
+using static AspireRedis.Hosting.Resources.DashboardProperty;
 
 namespace AspireRedis.Hosting.Health;
 
@@ -11,7 +12,10 @@ namespace AspireRedis.Hosting.Health;
 /// Updates the state of a deployment on the dashboard once a second. Also detects when a node gets a new process or container, and notifies
 /// the runtime.
 /// </summary>
-internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotificationService notifications, ILogger logger)
+internal sealed class RedisNodeWatcher(
+    DeploymentHealth health,
+    ResourceNotificationService notifications,
+    ILogger logger)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
@@ -23,7 +27,8 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
     public async Task RunAsync(CancellationToken stopping)
     {
         // These tasks are independent, so that an unresponsive node cannot delay the connection of a new container.
-        await Task.WhenAll(FollowInstancesAsync(stopping), ReportAsync(stopping)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(FollowInstancesAsync(stopping), ReportAsync(stopping))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task FollowInstancesAsync(CancellationToken stopping)
@@ -34,7 +39,8 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
             {
                 continue;
             }
-            _states.Changed(node, change.Snapshot);
+
+            _states.Update(node, change.Snapshot);
             if (_states.InstanceOf(node) is { } instance)
             {
                 try
@@ -50,131 +56,152 @@ internal sealed class RedisNodeWatcher(DeploymentHealth health, ResourceNotifica
     }
 
     private Task ReportAsync(CancellationToken stopping)
-        => Loop.EveryAsync(s_interval, TimeProvider.System, async () => await ShowAsync(await _deployment.Probe.ReportAsync(stopping)),
-            e => logger.LogWarning(e, "The state of {Deployment} could not be updated on the dashboard.", _deployment.Name), stopping);
+        => Loop.EveryAsync(
+            s_interval,
+            TimeProvider.System,
+            () => RefreshAsync(stopping),
+            e => logger.LogWarning(
+                e, "The state of {Deployment} could not be updated on the dashboard.", _deployment.Name),
+            stopping);
 
-    private async Task ShowAsync(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
+    private async Task RefreshAsync(CancellationToken stopping)
     {
+        var reports = await _deployment.Probe.ReportAsync(stopping);
         _inSync = [.. reports.Values.SelectMany(report => report is { IsPrimary: true } ? report.Server!.InSync : [])];
         foreach (var resource in _deployment.Nodes)
         {
             var node = _deployment.NodeOf(resource);
-            var snapshot = _states.SnapshotOf(resource);
-            // A running node that does not respond keeps its last properties. A stopped node has no role.
-            if (reports[node] is { } report)
+            await ShowAsync(resource, node, reports[node]);
+        }
+
+        var status = health.Describe(reports, logger);
+        await notifications.PublishUpdateAsync(_deployment, status.ApplyTo);
+    }
+
+    private async Task ShowAsync(IRedisNodeResource resource, RedisNode node, RedisNodeReport? report)
+    {
+        if (report is not null)
+        {
+            var role = RoleOf(node, report);
+            var label = report.Slots is { Count: > 0 } slots ? $"primary of {Text(slots)}" : role;
+            var type = node.Role == RedisRole.Sentinel ? "Redis Sentinel" : $"Redis {role}";
+            ResourcePropertySnapshot[] properties = [RoleProperty(role), .. PropertiesOf(resource, node, report)];
+            await PublishAsync(resource, type, properties, IsDegraded(report), NodeUrl.Of(_deployment, node, label));
+            return;
+        }
+
+        // A running node that does not respond keeps its last properties. A stopped node has no role.
+        var snapshot = _states.SnapshotOf(resource);
+        if (snapshot?.IsRunning() == true)
+        {
+            await PublishAsync(resource, snapshot.ResourceType, [FrozenFlag(_states.IsFrozen(resource))], isDegraded: true);
+        }
+        else if (snapshot?.Find(Role) is not (null or "none"))
+        {
+            var type = node.Role is RedisRole.Primary or RedisRole.Replica ? "Redis server" : snapshot.ResourceType;
+            var url = NodeUrl.Of(_deployment, node, "not running") with { IsInactive = true };
+            await PublishAsync(resource, type, [RoleProperty("none")], isDegraded: true, url);
+        }
+    }
+
+    private static string RoleOf(RedisNode node, RedisNodeReport report) => node.Role switch
+    {
+        RedisRole.Sentinel => "sentinel",
+        RedisRole.LockNode => "lock node",
+        _ => report.IsPrimary ? "primary" : "replica",
+    };
+
+    private static bool IsDegraded(RedisNodeReport report)
+        => report.Sentinel is { Flags: not "master" } or { Obstacle: not null } || report.Server is { IsLinked: false };
+
+    private IEnumerable<ResourcePropertySnapshot> PropertiesOf(
+        IRedisNodeResource resource,
+        RedisNode node,
+        RedisNodeReport report)
+        => node.Role switch
+        {
+            RedisRole.LockNode => [FrozenFlag(_states.IsFrozen(resource))],
+            RedisRole.Sentinel => [.. SentinelProperties(report), FrozenFlag(_states.IsFrozen(resource))],
+            _ => ServerProperties(resource, node, report),
+        };
+
+    private IEnumerable<ResourcePropertySnapshot> SentinelProperties(RedisNodeReport report)
+    {
+        if (report.Sentinel is not { } view)
+        {
+            yield return Highlighted(Primary, "Monitors", "nothing in a standby region");
+            yield break;
+        }
+
+        var sentinels = view.Others.Count + 1;
+        var reached = view.Obstacle is null ? "reached" : "not reached";
+        yield return Highlighted(Primary, "Monitors", PrimaryOf(report));
+        yield return Highlighted("redis.primary_flags", "Primary state", view.Flags == "master" ? "up" : view.Flags);
+        yield return Highlighted("redis.quorum", "Quorum", $"{view.Quorum} of {sentinels} Sentinels, {reached}");
+        yield return Highlighted("redis.config_epoch", "Configuration epoch", report.ConfigEpoch);
+    }
+
+    private IEnumerable<ResourcePropertySnapshot> ServerProperties(
+        IRedisNodeResource resource,
+        RedisNode node,
+        RedisNodeReport report)
+    {
+        if (report.IsPrimary)
+        {
+            // A replica that was cut off can be promoted. It is then no longer cut off, even if it becomes a replica again later.
+            _states.ClearCutOff(resource);
+            yield return Highlighted("redis.replicas_in_sync", "Replicas in sync", report.ReplicasInSync);
+            if (report.Slots is { } slots)
             {
-                var properties = PropertiesOf(resource, node, report);
-                var url = NodeUrl.Of(_deployment, node,
-                    report.Slots is { Count: > 0 } slots ? $"primary of {ShownProperty.Text(slots)}" : $"{properties[0].Value}");
-                await PublishAsync(resource, TypeOf(node, report), properties, IsDegraded(node, report), url);
-            }
-            else if (snapshot is not null && NodeStates.IsThere(snapshot))
-            {
-                await PublishAsync(resource, snapshot.ResourceType, [FrozenFlag(resource)], isDegraded: true);
-            }
-            else if (snapshot is not null && snapshot.Properties.Any(p => p.Name == ShownProperty.Role && p.Value is not "none"))
-            {
-                var url = NodeUrl.Of(_deployment, node, "not running") with { IsInactive = true };
-                await PublishAsync(resource, TypeOf(node, null), [Role("none")], isDegraded: true, url);
+                yield return Highlighted("redis.slots", "Slots", slots.Count == 0 ? "none" : Text(slots));
             }
         }
-        var status = health.Describe(reports, logger);
-        await notifications.PublishUpdateAsync(_deployment,
-            snapshot => snapshot.With(status.Properties).WithOutage(status.Outage) with { Urls = [.. status.Urls] });
+        else
+        {
+            yield return Highlighted(Primary, "Replicates from", PrimaryOf(report));
+            yield return Highlighted("redis.link", "Link", report.LinkUp ? "up" : "down");
+            yield return Lag(node, _inSync);
+        }
+
+        yield return FrozenFlag(_states.IsFrozen(resource));
+        yield return CutOffFlag(_states.IsCutOff(resource));
     }
-
-    private static string TypeOf(RedisNode node, RedisNodeReport? report) => node.Role switch
-    {
-        RedisRole.Sentinel => "Redis Sentinel",
-        RedisRole.LockNode => "Redis lock node",
-        _ => report is null ? "Redis server" : report.IsPrimary ? "Redis primary" : "Redis replica",
-    };
-
-    private static bool IsDegraded(RedisNode node, RedisNodeReport report) => node.Role switch
-    {
-        RedisRole.Sentinel => report.Sentinel is { Flags: not "master" } or { Obstacle: not null },
-        RedisRole.LockNode => false,
-        _ => report is { IsPrimary: false, LinkUp: false },
-    };
-
-    private ResourcePropertySnapshot[] PropertiesOf(IRedisNodeResource resource, RedisNode node, RedisNodeReport report) => node.Role switch
-    {
-        RedisRole.LockNode => [Role("lock node"), FrozenFlag(resource)],
-        RedisRole.Sentinel when report.IsIdle =>
-            [
-                Role("sentinel"), ShownProperty.Highlighted(ShownProperty.Primary, "Monitors", "nothing in a standby region"),
-                FrozenFlag(resource),
-            ],
-        RedisRole.Sentinel => SentinelProperties(resource, report, report.Sentinel!),
-        _ => report.IsPrimary ? PrimaryProperties(resource, report) : ReplicaProperties(resource, report),
-    };
-
-    private ResourcePropertySnapshot[] SentinelProperties(IRedisNodeResource resource, RedisNodeReport report, SentinelView view) =>
-    [
-        Role("sentinel"),
-        ShownProperty.Highlighted(ShownProperty.Primary, "Monitors", PrimaryOf(report)),
-        ShownProperty.Highlighted("redis.primary_flags", "Primary state", view.Flags == "master" ? "up" : view.Flags),
-        ShownProperty.Highlighted("redis.quorum", "Quorum",
-            $"{view.Quorum} of {view.Others.Count + 1} Sentinels, {(view.Obstacle is null ? "reached" : "not reached")}"),
-        ShownProperty.Highlighted("redis.config_epoch", "Configuration epoch", report.ConfigEpoch),
-        FrozenFlag(resource),
-    ];
-
-    private ResourcePropertySnapshot[] PrimaryProperties(IRedisNodeResource resource, RedisNodeReport report)
-    {
-        // A replica that was cut off can be promoted. A promoted replica is no longer cut off, even if it becomes a replica again later.
-        _states.Reconnected(resource);
-        return
-        [
-            Role("primary"),
-            ShownProperty.Highlighted("redis.replicas_in_sync", "Replicas in sync", report.ReplicasInSync),
-            .. report.Slots is { } slots ? (ResourcePropertySnapshot[])[ShownProperty.Slots(slots)] : [],
-            FrozenFlag(resource),
-            CutOffFlag(resource),
-        ];
-    }
-
-    private ResourcePropertySnapshot[] ReplicaProperties(IRedisNodeResource resource, RedisNodeReport report) =>
-    [
-        Role("replica"),
-        ShownProperty.Highlighted(ShownProperty.Primary, "Replicates from", PrimaryOf(report)),
-        ShownProperty.Highlighted("redis.link", "Link", report.LinkUp ? "up" : "down"),
-        ShownProperty.Lag(_deployment.NodeOf(resource), _inSync),
-        FrozenFlag(resource),
-        CutOffFlag(resource),
-    ];
 
     private string? PrimaryOf(RedisNodeReport report)
-        => _deployment.Layout.NodeAt(report.Primary) is { } node ? _deployment.ResourceOf(node).Name : report.Primary?.ToString();
+        => _deployment.Layout.NodeAt(report.Primary) is { } node ? _deployment.NameOf(node) : report.Primary?.ToString();
 
-    private static ResourcePropertySnapshot Role(string role) => ShownProperty.Highlighted(ShownProperty.Role, "Role", role);
+    private static ResourcePropertySnapshot RoleProperty(string role) => Highlighted(Role, "Role", role);
 
-    private ResourcePropertySnapshot FrozenFlag(IRedisNodeResource node)
-        => ShownProperty.Flag(ShownProperty.Frozen, "Frozen", _states.IsFrozen(node));
-
-    private ResourcePropertySnapshot CutOffFlag(IRedisNodeResource node)
-        => ShownProperty.Flag(ShownProperty.CutOff, "Cut off", _states.IsCutOff(node));
-
-    private async Task PublishAsync(
-        IRedisNodeResource resource, string type, ResourcePropertySnapshot[] properties, bool isDegraded, UrlSnapshot? url = null)
+    private Task PublishAsync(
+        IRedisNodeResource resource,
+        string type,
+        ResourcePropertySnapshot[] properties,
+        bool isDegraded,
+        UrlSnapshot? url = null)
     {
-        // If the state has no style, the dashboard shows the result of the health check.
-        var style = isDegraded ? KnownResourceStateStyles.Warn : null;
-        var role = properties.FirstOrDefault(p => p.Name == ShownProperty.Role)?.Value;
-        await notifications.PublishUpdateAsync(resource, snapshot =>
+        var role = properties.FirstOrDefault(p => p.Name == Role)?.Value;
+        return notifications.PublishUpdateAsync(resource, snapshot =>
         {
             // Removes the properties of the previous role. Keeps these properties if the node does not respond, because its role is then
             // unknown.
-            var changesRole = role is not null && !snapshot.Properties.Any(p => p.Name == ShownProperty.Role && Equals(p.Value, role));
-            var kept = snapshot.Properties.Where(p => properties.All(n => n.Name != p.Name)
-                && !(changesRole && p.Name.StartsWith("redis.", StringComparison.Ordinal)));
-            return snapshot with
+            if (role is not null && !role.Equals(snapshot.Find(Role)))
+            {
+                var others = snapshot.Properties.RemoveAll(p => p.Name.StartsWith("redis.", StringComparison.Ordinal));
+                snapshot = snapshot with { Properties = others };
+            }
+
+            var state = snapshot.State;
+            if (state?.Text == KnownResourceStates.Running)
+            {
+                // If the state has no style, the dashboard shows the result of the health check.
+                state = new(KnownResourceStates.Running, isDegraded ? KnownResourceStateStyles.Warn : null);
+            }
+
+            return snapshot.With(properties) with
             {
                 ResourceType = type,
-                Properties = [.. kept, .. properties],
                 Urls = url is null ? snapshot.Urls : [url],
-                State = snapshot.State?.Text == KnownResourceStates.Running ? new ResourceStateSnapshot(KnownResourceStates.Running, style)
-                    : snapshot.State,
+                State = state,
             };
         });
     }

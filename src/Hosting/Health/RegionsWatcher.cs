@@ -1,7 +1,6 @@
-using System.Globalization;
 using Aspire.Hosting.ApplicationModel;
-using AspireRedis.Regions;
 using AspireRedis.Hosting.Resources;
+using AspireRedis.Regions;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -14,7 +13,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
     private volatile RegionStatus? _status;
-    private volatile string? _trouble = "The regions have not started yet.";
+    private volatile string? _problem = "The regions have not started yet.";
 
     public async Task InitializeAsync(InitializeResourceEvent @event, CancellationToken cancellationToken)
     {
@@ -26,7 +25,8 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     }
 
     /// <summary>Returns the reason why the regions are unhealthy; null if they are healthy.</summary>
-    public Task<string?> MissingAsync(CancellationToken cancellationToken) => Task.FromResult(_trouble ?? _status?.Missing);
+    public Task<string?> FindProblemAsync(CancellationToken cancellationToken)
+        => Task.FromResult(_problem ?? _status?.Problem);
 
     /// <summary>
     /// Returns true if a lost region is available again. The servers in such a region do not replicate from a primary. In contrast, a
@@ -40,34 +40,15 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     {
         try
         {
-            await Task.WhenAll(regions.Active.PreparedAsync(stopping), regions.Standby.PreparedAsync(stopping),
-                regions.Witnesses.PreparedAsync(stopping));
+            await regions.PreparedAsync(stopping);
+
             // Bypasses the simulated link, so that the dashboard shows both regions even while the link is cut.
-            await using var looking = new RegionOperator(regions.OptionsFor(regions.ActiveRegion, linked: false));
+            var options = regions.OptionsFor(regions.ActiveRegion, linked: false);
+            await using var regionOperator = new RegionOperator(options);
             using var timer = new PeriodicTimer(s_interval);
             while (await timer.WaitForNextTickAsync(stopping))
             {
-                try
-                {
-                    var status = await looking.StatusAsync(stopping);
-                    if (_status is { ActiveRegion: { } former } && status.ActiveRegion != former)
-                    {
-                        logger.LogInformation("{Region} replaced {Former} as the active region (epoch {Epoch}).",
-                            status.ActiveRegion, former, status.Epoch);
-                    }
-                    (_status, _trouble) = (status, null);
-                    await ShowAsync(notifications, status);
-                }
-                catch (RegionException e)
-                {
-                    _trouble = e.Message;
-                    await PublishAsync(notifications, [], e.Message);
-                }
-                catch (Exception e) when (e is not OperationCanceledException)
-                {
-                    _trouble = e.Message;
-                    logger.LogWarning(e, "The state of the regions could not be updated on the dashboard.");
-                }
+                await RefreshAsync(regionOperator, notifications, logger, stopping);
             }
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -76,35 +57,67 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
         }
         catch (Exception e)
         {
-            _trouble = e.Message;
+            _problem = e.Message;
             logger.LogError(e, "The regions cannot be monitored.");
             await notifications.PublishUpdateAsync(regions, s => s with { State = KnownResourceStates.FailedToStart });
         }
     }
 
-    private Task ShowAsync(ResourceNotificationService notifications, RegionStatus status)
+    private async Task RefreshAsync(
+        RegionOperator regionOperator,
+        ResourceNotificationService notifications,
+        ILogger logger,
+        CancellationToken stopping)
     {
-        var standby = status.Regions.FirstOrDefault(r => !r.IsActive);
-        return PublishAsync(notifications,
-        [
-            ShownProperty.Highlighted(RegionProperty.Active, "Active region", status.ActiveRegion ?? "none"),
-            ShownProperty.Highlighted(RegionProperty.Holder, "May accept writes", status.LeaseHolder ?? "none"),
-            ShownProperty.Highlighted("redis.region.epoch", "Epoch", status.Epoch),
-            ShownProperty.Highlighted(RegionProperty.Standby, "Standby", standby is null ? "none"
-                : standby.IsInSync ? $"{standby.Name}, in sync" : $"{standby.Name}, not in sync"),
-            ShownProperty.Highlighted("redis.region.lag", "Lag", standby?.LagBytes is { } bytes
-                ? string.Create(CultureInfo.InvariantCulture, $"{bytes} bytes, last data {standby.SilentFor?.TotalSeconds ?? 0:0} s ago")
-                : "unknown"),
-            ShownProperty.Highlighted("redis.region.witnesses", "Witnesses",
-                string.Create(CultureInfo.InvariantCulture, $"{status.WitnessesReady} of {status.Witnesses}")),
-            ShownProperty.Flag(RegionProperty.LinkCut, "Link cut", regions.Link.IsCut),
-            ShownProperty.Flag(RegionProperty.CanSwitch, "Can switch", status.LeaseHolder is not null && standby is { IsInSync: true }),
-            ShownProperty.Flag(RegionProperty.CanFailBack, "Can fail back", CanFailBack(status)),
-        ], status.LeaseHolder is null ? "No active region" : null);
+        try
+        {
+            var status = await regionOperator.StatusAsync(stopping);
+            if (_status?.ActiveRegion is { } former && status.ActiveRegion != former)
+            {
+                logger.LogInformation(
+                    "{Region} replaced {Former} as the active region (epoch {Epoch}).",
+                    status.ActiveRegion,
+                    former,
+                    status.Epoch);
+            }
+
+            _status = status;
+            _problem = null;
+            await notifications.PublishUpdateAsync(regions, Describe(status).ApplyTo);
+        }
+        catch (RegionException e)
+        {
+            _problem = e.Message;
+            await notifications.PublishUpdateAsync(regions, new DeploymentStatus(e.Message).ApplyTo);
+        }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            _problem = e.Message;
+            logger.LogWarning(e, "The state of the regions could not be updated on the dashboard.");
+        }
     }
 
-    private Task PublishAsync(ResourceNotificationService notifications, ResourcePropertySnapshot[] properties, string? outage)
-        => notifications.PublishUpdateAsync(regions, snapshot => snapshot.With(properties).WithOutage(outage));
+    private DeploymentStatus Describe(RegionStatus status)
+    {
+        var standby = status.Standby;
+        var sync = standby.IsInSync ? "in sync" : "not in sync";
+        var lag = standby.LagBytes is { } bytes
+            ? $"{bytes} bytes, last data {standby.SilentFor?.TotalSeconds ?? 0:0} s ago"
+            : "unknown";
+        var canSwitch = status.LeaseHolder is not null && standby.IsInSync;
+
+        var shown = new DeploymentStatus(status.LeaseHolder is null ? "No active region" : null);
+        shown.Show(RegionProperty.Active, "Active region", status.ActiveRegion ?? "none");
+        shown.Show(RegionProperty.Holder, "May accept writes", status.LeaseHolder ?? "none");
+        shown.Show("redis.region.epoch", "Epoch", status.Epoch);
+        shown.Show(RegionProperty.Standby, "Standby", $"{standby.Name}, {sync}");
+        shown.Show("redis.region.lag", "Lag", lag);
+        shown.Show("redis.region.witnesses", "Witnesses", $"{status.WitnessesReady} of {status.Witnesses}");
+        shown.Properties.Add(RegionProperty.LinkCutFlag(regions.Link.IsCut));
+        shown.Properties.Add(DashboardProperty.Flag(RegionProperty.CanSwitch, "Can switch", canSwitch));
+        shown.Properties.Add(DashboardProperty.Flag(RegionProperty.CanFailBack, "Can fail back", CanFailBack(status)));
+        return shown;
+    }
 }
 
 /// <summary>The names of the properties that enable or disable commands.</summary>
@@ -116,4 +129,7 @@ internal static class RegionProperty
     public const string CanSwitch = "redis.region.can_switch";
     public const string CanFailBack = "redis.region.can_fail_back";
     public const string LinkCut = "redis.region.link_cut";
+
+    public static ResourcePropertySnapshot LinkCutFlag(bool isCut)
+        => DashboardProperty.Flag(LinkCut, "Link cut", isCut);
 }

@@ -1,4 +1,3 @@
-using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 using Microsoft.Extensions.Logging;
@@ -11,65 +10,86 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
     private RedisNode? _primary;
     private int _failovers;
 
-    public override DeploymentStatus Describe(IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports, ILogger logger)
+    public override DeploymentStatus Describe(NodeReports reports, ILogger logger)
     {
-        var options = redis.Options;
         var primary = redis.Probe.PrimaryOf(reports);
-        var report = primary is null ? null : reports[primary];
         if (primary is null && redis.Regions is { } regions && reports.Values.Any(r => r is { IsIdle: true }))
         {
             return DescribeStandby(regions, reports);
         }
+
+        var options = redis.Options;
+        var report = primary is null ? null : reports[primary];
         redis.InSync = report?.Server?.InSync ?? [];
-        var answers = report is { IsPrimary: true };
-        if (answers && primary != _primary)
+        DeploymentStatus status;
+        if (report is { IsPrimary: true })
         {
-            if (_primary is not null)
-            {
-                _failovers++;
-                logger.LogInformation("Failover: {Primary} replaced {Former} as the primary (configuration epoch {Epoch}).",
-                    NameOf(primary), NameOf(_primary), reports.Values.Max(r => r?.ConfigEpoch));
-            }
-            _primary = primary;
+            CountFailover(primary!, reports, logger);
+            status = new(outage: null);
+            status.Show(DashboardProperty.Primary, "Primary", NameOf(primary));
+            status.Show("redis.replicas_in_sync", "Replicas in sync", $"{report.ReplicasInSync} of {options.Replicas}");
+
+            // The dashboard shows URLs by default, but not the resource types, which contain the roles.
+            status.Urls.Add(NodeUrl.Of(redis, primary!, $"{NameOf(primary)} is the primary"));
         }
-        var ready = reports.Values.Count(r => r is { Sentinel: { Obstacle: null } });
-        return new(
-        [
-            ShownProperty.Highlighted(ShownProperty.Primary, "Primary", answers ? NameOf(primary)
-            : $"none ({NameOf(primary)} does not respond)"),
-            ShownProperty.Highlighted("redis.replicas_in_sync", "Replicas in sync", answers
-                ? $"{report!.ReplicasInSync} of {options.Replicas}" : "unknown"),
-            ShownProperty.Highlighted(
-                "redis.sentinels_usable", "Sentinels ready for a failover",
-                $"{ready} of {options.Sentinels}, quorum {options.EffectiveQuorum}"),
-            ShownProperty.Highlighted("redis.failovers", "Failovers seen", _failovers),
-            new ResourcePropertySnapshot("redis.service", options.ServiceName),
-            new ResourcePropertySnapshot("redis.down_after_ms", (long)options.DownAfter.TotalMilliseconds),
-        ],
-        // The dashboard shows URLs by default, but not the resource types, which contain the roles.
-        answers ? [NodeUrl.Of(Deployment, primary!, $"{NameOf(primary)} is the primary")] : [],
-        answers ? null : "No primary");
+        else
+        {
+            status = new("No primary");
+            status.Show(DashboardProperty.Primary, "Primary", $"none ({NameOf(primary)} does not respond)");
+            status.Show("redis.replicas_in_sync", "Replicas in sync", "unknown");
+        }
+
+        var ready = reports.Values.Count(r => r?.Sentinel is { Obstacle: null });
+        status.Show(
+            "redis.sentinels_usable",
+            "Sentinels ready for a failover",
+            $"{ready} of {options.Sentinels}, quorum {options.EffectiveQuorum}");
+        status.Show("redis.failovers", "Failovers seen", _failovers);
+        status.Properties.Add(new("redis.service", options.ServiceName));
+        status.Properties.Add(new("redis.down_after_ms", (long)options.DownAfter.TotalMilliseconds));
+        return status;
+    }
+
+    private void CountFailover(RedisNode primary, NodeReports reports, ILogger logger)
+    {
+        if (_primary is not null && _primary != primary)
+        {
+            _failovers++;
+            logger.LogInformation(
+                "Failover: {Primary} replaced {Former} as the primary (configuration epoch {Epoch}).",
+                NameOf(primary),
+                NameOf(_primary),
+                reports.Values.Max(r => r?.ConfigEpoch));
+        }
+
+        _primary = primary;
     }
 
     /// <summary>Describes a standby region. No Sentinel monitors it, and one of its servers replicates from the active region.</summary>
-    private DeploymentStatus DescribeStandby(RedisRegionsResource regions, IReadOnlyDictionary<RedisNode, RedisNodeReport?> reports)
+    private DeploymentStatus DescribeStandby(RedisRegionsResource regions, NodeReports reports)
     {
         var active = regions.Other(redis);
+        var activeRegion = regions.RegionOf(active);
         var head = redis.Topology.Servers.FirstOrDefault(
-            n => reports[n] is { Primary: { } followed } && redis.Topology.NodeAt(followed) is null);
-        var report = head is null ? null : reports[head];
-        var isLinked = report is { LinkUp: true };
-        return new(
-        [
-            ShownProperty.Highlighted(ShownProperty.Primary, "Primary", $"none, standby of {regions.RegionOf(active)}"),
-            ShownProperty.Highlighted(
-                "redis.head", "Main replica", head is null ? "none" : $"{NameOf(head)}, {(isLinked ? "connected" : "disconnected")}"),
-            ShownProperty.Lag(head, active.InSync),
-            new ResourcePropertySnapshot("redis.service", redis.Options.ServiceName),
-        ],
-        head is null ? [] : [NodeUrl.Of(Deployment, head, $"{NameOf(head)} replicates from {regions.RegionOf(active)}")],
-        head is null ? "No replication" : null);
+            node => reports[node]?.Primary is { } source && redis.Topology.NodeAt(source) is null);
+
+        var status = new DeploymentStatus(head is null ? "No replication" : null);
+        status.Show(DashboardProperty.Primary, "Primary", $"none, standby of {activeRegion}");
+        if (head is null)
+        {
+            status.Show("redis.head", "Main replica", "none");
+        }
+        else
+        {
+            var link = reports[head]!.LinkUp ? "connected" : "disconnected";
+            status.Show("redis.head", "Main replica", $"{NameOf(head)}, {link}");
+            status.Urls.Add(NodeUrl.Of(redis, head, $"{NameOf(head)} replicates from {activeRegion}"));
+        }
+
+        status.Properties.Add(DashboardProperty.Lag(head, active.InSync));
+        status.Properties.Add(new("redis.service", redis.Options.ServiceName));
+        return status;
     }
 
-    private string NameOf(RedisNode? node) => node is null ? "unknown" : Deployment.ResourceOf(node).Name;
+    private string NameOf(RedisNode? node) => node is null ? "unknown" : redis.NameOf(node);
 }

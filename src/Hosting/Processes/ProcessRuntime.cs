@@ -13,7 +13,8 @@ namespace AspireRedis.Hosting.Processes;
 internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary server) : INodeRuntime
 {
     private readonly HashSet<int> _reservedPorts = [];
-    private string _dataDirectory = Path.Combine(Path.GetTempPath(), $"aspireredis-{deploymentName}-{Guid.NewGuid():N}");
+    private string _dataDirectory =
+        Path.Combine(Path.GetTempPath(), $"aspireredis-{deploymentName}-{Guid.NewGuid():N}");
 
     public string InstanceProperty => "executable.pid";
 
@@ -26,16 +27,25 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
     public string? CertificateDirectoryOnNodes => null;
 
     public IResourceBuilder<IRedisNodeResource> AddNode(
-        IDistributedApplicationBuilder builder, RedisDeploymentResource deployment, string nodeName, RedisRole role)
+        IDistributedApplicationBuilder builder,
+        RedisDeploymentResource deployment,
+        string nodeName,
+        RedisRole role)
     {
         var port = NewPort();
+        var resource = new RedisNodeExecutable(
+            deployment.ResourceNameOf(nodeName),
+            nodeName,
+            role,
+            deployment,
+            server.Path,
+            Path.Combine(_dataDirectory, nodeName));
         return builder
-            .AddResource(new RedisNodeExecutable(
-                $"{deployment.Name}-{nodeName}", nodeName, role, deployment, server.Path, Path.Combine(_dataDirectory, nodeName)))
+            .AddResource(resource)
             .WithArgs(async context =>
             {
-                var topology = await deployment.PreparedAsync(context.CancellationToken);
-                var node = topology.Nodes.First(n => n.Name == nodeName);
+                await deployment.PreparedAsync(context.CancellationToken);
+                var node = deployment.NodeOf(resource);
                 var replicaOf = await ReturningServer.ArgumentsAsync(deployment, node, context.CancellationToken);
                 foreach (var argument in RedisTopology.Arguments(node, _dataDirectory).Concat(replicaOf))
                 {
@@ -58,44 +68,55 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
         {
             var directory = Path.Combine(_dataDirectory, node.NodeName);
             node.Annotations.OfType<ExecutableAnnotation>().Last().WorkingDirectory = directory;
-            var path = Path.Combine(directory, node.FirstRole == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf");
-            var endpoint = node.Endpoint();
-            endpoint.Port = endpoint.TargetPort = ReserveEarlierPort(path, deployment.Tls is null ? "port" : "tls-port");
+            var file = node.FirstRole == RedisRole.Sentinel ? "sentinel.conf" : "redis.conf";
+            var directive = deployment.TlsEnabled ? "tls-port" : "port";
+            SetPort(node, ReserveEarlierPort(Path.Combine(directory, file), directive));
         }
+
         // New nodes get their ports last, so that they cannot take a port that an existing node needs.
-        foreach (var endpoint in deployment.Nodes.Select(node => node.Endpoint()).Where(endpoint => endpoint.Port is null))
+        foreach (var node in deployment.Nodes.Where(node => node.Endpoint().Port is null))
         {
-            endpoint.Port = endpoint.TargetPort = NewPort();
+            SetPort(node, NewPort());
         }
     }
 
     public Task<KeptData?> FindKeptDataAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
-        => Task.FromResult(Directory.Exists(_dataDirectory) && !OperatingSystem.IsWindows() ? new KeptData(["sh"], _dataDirectory) : null);
+    {
+        var canRead = Directory.Exists(_dataDirectory) && !OperatingSystem.IsWindows();
+        return Task.FromResult(canRead ? new KeptData(["sh"], _dataDirectory) : null);
+    }
 
     public async Task<NodeLayout> PrepareAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
     {
         await KeptData.RequireSafeStartAsync(deployment, cancellationToken);
         var layout = await deployment.LayOutAsync(
             (name, _) => new RedisAddress("127.0.0.1", deployment.Nodes.First(n => n.NodeName == name).HostPort()),
-            BusPortOf, bind: null, cancellationToken);
-        foreach (var node in layout.Nodes)
-        {
-            layout.WriteConfiguration(node, _dataDirectory);
-        }
+            BusPortOf,
+            bind: null,
+            cancellationToken);
+        layout.WriteConfiguration(_dataDirectory);
         return layout;
     }
 
     public RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node) => node.Address;
 
-    public Task StartedAsync(RedisNode node, string instance, CancellationToken cancellationToken) => Task.CompletedTask;
+    public Task StartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
+        => Task.CompletedTask;
 
-    public Task KillAsync(string instance, CancellationToken cancellationToken) => SignalAsync(instance, UnixSignal.Kill);
+    public Task KillAsync(string instance, CancellationToken cancellationToken)
+        => SignalAsync(instance, UnixSignal.Kill);
 
-    public Task FreezeAsync(string instance, CancellationToken cancellationToken) => SignalAsync(instance, UnixSignal.Stop);
+    public Task FreezeAsync(string instance, CancellationToken cancellationToken)
+        => SignalAsync(instance, UnixSignal.Stop);
 
-    public Task UnfreezeAsync(string instance, CancellationToken cancellationToken) => SignalAsync(instance, UnixSignal.Continue);
+    public Task UnfreezeAsync(string instance, CancellationToken cancellationToken)
+        => SignalAsync(instance, UnixSignal.Continue);
 
-    public Task<string> FilesAsync(string instance, string directory, string copyTo, CancellationToken cancellationToken)
+    public Task<string> FilesAsync(
+        string instance,
+        string directory,
+        string copyTo,
+        CancellationToken cancellationToken)
         => Task.FromResult(directory);
 
     public Task CleanUpAsync(RedisDeploymentResource deployment)
@@ -111,6 +132,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
         {
             // A node may still be writing a file. The remaining files can stay, because the directory is temporary.
         }
+
         return Task.CompletedTask;
     }
 
@@ -130,23 +152,51 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
         {
             return null;
         }
+
         // AddNode reserves random ports before the data directory is known, so it may already have reserved this one.
         if (!_reservedPorts.Contains(port) && PortAllocator.Next(port) != port)
         {
-            throw new InvalidOperationException($"The node configured in {path} needs port {port}, but another program is using it. "
+            throw new InvalidOperationException(
+                $"The node configured in {path} needs port {port}, but another program is using it. "
                 + $"Stop that program, or delete {_dataDirectory} with all its data.");
         }
+
         _reservedPorts.Add(port);
         return port;
     }
 
     /// <summary>Returns a port from the configuration file of an earlier run; null if there is no file or the port is disabled.</summary>
     private static int? EarlierPort(string path, string directive)
-        => File.Exists(path) && File.ReadLines(path).FirstOrDefault(l => l.StartsWith($"{directive} ", StringComparison.Ordinal)) is { } line
-            && int.Parse(line[(directive.Length + 1)..], CultureInfo.InvariantCulture) is > 0 and var port ? port : null;
+    {
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+
+        foreach (var line in File.ReadLines(path))
+        {
+            if (line.Split(' ') is [var name, var port] && name == directive)
+            {
+                return port == "0" ? null : int.Parse(port, CultureInfo.InvariantCulture);
+            }
+        }
+
+        return null;
+    }
+
+    private static void SetPort(IRedisNodeResource node, int? port)
+    {
+        node.Endpoint().Port = port;
+        node.Endpoint().TargetPort = port;
+    }
 
     private static Task SignalAsync(string instance, int signal)
-        => UnixSignal.Send(int.Parse(instance, CultureInfo.InvariantCulture), signal)
-            ? Task.CompletedTask
-            : throw new InvalidOperationException($"Process {instance} is not running.");
+    {
+        if (!UnixSignal.Send(int.Parse(instance, CultureInfo.InvariantCulture), signal))
+        {
+            throw new InvalidOperationException($"Process {instance} is not running.");
+        }
+
+        return Task.CompletedTask;
+    }
 }

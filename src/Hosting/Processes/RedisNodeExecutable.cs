@@ -5,7 +5,12 @@ namespace AspireRedis.Hosting.Processes;
 
 /// <summary>A node that runs as a process of the installed <c>redis-server</c>.</summary>
 internal sealed class RedisNodeExecutable(
-    string name, string nodeName, RedisRole firstRole, RedisDeploymentResource deployment, string command, string workingDirectory)
+    string name,
+    string nodeName,
+    RedisRole firstRole,
+    RedisDeploymentResource deployment,
+    string command,
+    string workingDirectory)
     : ExecutableResource(name, command, workingDirectory), IRedisNodeResource
 {
     private EndpointReference? _primaryEndpoint;

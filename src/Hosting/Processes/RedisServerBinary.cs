@@ -20,30 +20,42 @@ internal sealed partial record RedisServerBinary(string Path, Version Version)
 
     internal static RedisServerBinary Find(string? named, string? searchPath)
     {
-        string path;
-        if (!string.IsNullOrEmpty(named))
+        var path = string.IsNullOrEmpty(named) ? Search(searchPath ?? "") : Resolve(named);
+        var output = ExternalProgram.Run(path, "--version");
+        if (!Version.TryParse(VersionPattern().Match(output).Groups[1].Value, out var version))
         {
-            // Does not resolve symbolic links, because the executable can behave differently under each of its names.
-            path = System.IO.Path.GetFullPath(named);
-            if (!File.Exists(path))
-            {
-                throw new InvalidOperationException(
-                    $"{EnvironmentVariable} is set to {named}, which does not exist. Correct or remove the variable.");
-            }
-        }
-        else
-        {
-            path = (searchPath ?? "").Split(System.IO.Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries)
-                .Select(folder => System.IO.Path.GetFullPath(System.IO.Path.Combine(folder, "redis-server")))
-                .FirstOrDefault(File.Exists)
-                ?? throw new InvalidOperationException(
-                    "redis-server was not found on PATH. Install it with 'apt-get install redis-server', 'dnf install redis' or "
-                    + "'brew install redis'.");
+            throw new InvalidOperationException($"'{path} --version' did not print a Redis version: {output}");
         }
 
-        var output = ExternalProgram.Run(path, "--version");
-        return Version.TryParse(VersionPattern().Match(output).Groups[1].Value, out var version) ? new RedisServerBinary(path, version)
-            : throw new InvalidOperationException($"'{path} --version' did not print a Redis version: {output}");
+        return new RedisServerBinary(path, version);
+    }
+
+    // Does not resolve symbolic links, because the executable can behave differently under each of its names.
+    private static string Resolve(string named)
+    {
+        if (!File.Exists(named))
+        {
+            throw new InvalidOperationException(
+                $"{EnvironmentVariable} is set to {named}, which does not exist. Correct or remove the variable.");
+        }
+
+        return System.IO.Path.GetFullPath(named);
+    }
+
+    private static string Search(string searchPath)
+    {
+        foreach (var folder in searchPath.Split(System.IO.Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries))
+        {
+            var path = System.IO.Path.Combine(folder, "redis-server");
+            if (File.Exists(path))
+            {
+                return System.IO.Path.GetFullPath(path);
+            }
+        }
+
+        throw new InvalidOperationException(
+            "redis-server was not found on PATH. "
+            + "Install it with 'apt-get install redis-server', 'dnf install redis' or 'brew install redis'.");
     }
 
     [GeneratedRegex(@"\bv=(\d+\.\d+(\.\d+)?)")]

@@ -10,10 +10,8 @@ internal static class DevelopmentCertificates
 
     // All deployments share the authority, because servers in two regions connect to each other. The authority's private key is never
     // written to disk.
-    private static readonly Lazy<CertificateAuthority> s_authority = new(() => new("AspireRedis development", s_validity));
-
-    /// <summary>Returns the paths of the files that <see cref="Write"/> creates in a directory.</summary>
-    public static RedisTls In(string directory) => CertificateAuthority.FilesIn(directory);
+    private static readonly Lazy<CertificateAuthority> s_authority =
+        new(() => new("AspireRedis development", s_validity));
 
     /// <summary>Creates new certificates.</summary>
     /// <param name="directory">The directory for the files. Only its owner can read it.</param>

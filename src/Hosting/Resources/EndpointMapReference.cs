@@ -7,7 +7,8 @@ namespace AspireRedis.Hosting.Resources;
 /// <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. Services get the map in the variable <c>NAME_ENDPOINTMAP</c>, and <c>EndpointMap.Parse</c>
 /// reads it.
 /// </summary>
-internal sealed class EndpointMapReference(RedisDeploymentResource deployment) : IValueProvider, IManifestExpressionProvider
+internal sealed class EndpointMapReference(RedisDeploymentResource deployment)
+    : IValueProvider, IManifestExpressionProvider
 {
     public string ValueExpression => $"{{{deployment.Name}.endpointMap}}";
 

@@ -10,7 +10,7 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
 {
     // Prints the server with the latest write if a server without data could start as the primary. This is possible for the first server,
     // and for a server that a Sentinel remembers as the primary.
-    private const string Check =
+    private const string CheckScript =
         """
         newest=$(ls -t redis-*/appendonlydir/*.aof 2>/dev/null | sed 's,/.*,,; q')
         intact=$(for files in redis-*/appendonlydir; do
@@ -22,24 +22,36 @@ internal sealed record KeptData(IReadOnlyList<string> Shell, string Directory)
 
     /// <summary>Prevents a start in which a primary without data would delete the data of its replicas.</summary>
     /// <exception cref="InvalidOperationException">The start is not safe. The message contains the command that makes it safe.</exception>
-    public static async Task RequireSafeStartAsync(RedisDeploymentResource deployment, CancellationToken cancellationToken)
+    public static async Task RequireSafeStartAsync(
+        RedisDeploymentResource deployment,
+        CancellationToken cancellationToken)
     {
-        if (deployment is RedisSentinelResource { KeepsData: true, Options.Persistence: var persistence }
-            && persistence is RedisPersistence.AofEverySecond or RedisPersistence.AofAlways
-            && await deployment.Runtime.FindKeptDataAsync(deployment, cancellationToken) is { } kept
-            && await kept.RunAsync(Check, cancellationToken) is { Length: > 0 } newest)
+        if (deployment is not RedisSentinelResource { KeepsData: true, Options.HasAppendOnlyFile: true }
+            || await deployment.Runtime.FindKeptDataAsync(deployment, cancellationToken) is not { } kept)
         {
-            // Without configuration files, all nodes start with their first roles, so the first server needs the data.
-            var copy = newest == "redis-1" ? ""
-                : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";
-            throw new InvalidOperationException(
-                $"A server of {deployment.Name} has lost its data, and could overwrite the data of the others as their primary. To continue "
-                + $"with the data of {newest}, which has the latest write, run this command and start again:\n"
-                + $"{string.Join(' ', kept.Shell)} -c 'cd \"{kept.Directory}\" && {copy}rm -f */*.conf'");
+            return;
         }
+
+        var newest = await kept.RunAsync(CheckScript, cancellationToken);
+        if (newest.Length == 0)
+        {
+            return;
+        }
+
+        // Without configuration files, all nodes start with their first roles, so the first server needs the data.
+        var copy = newest == "redis-1"
+            ? ""
+            : $"mkdir -p redis-1 && rm -rf redis-1/appendonlydir && cp -Rp {newest}/appendonlydir redis-1 && ";
+        throw new InvalidOperationException(
+            $"A server of {deployment.Name} has lost its data, "
+            + "and could overwrite the data of the others as their primary. "
+            + $"To continue with the data of {newest}, which has the latest write, run this command and start again:\n"
+            + $"{string.Join(' ', kept.Shell)} -c 'cd \"{kept.Directory}\" && {copy}rm -f */*.conf'");
     }
 
     private Task<string> RunAsync(string script, CancellationToken cancellationToken)
-        => ExternalProgram.RunAsync(Shell[0], [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory], cancellationToken,
-            timeoutSeconds: 60);
+    {
+        string[] arguments = [.. Shell.Skip(1), "-c", $"cd \"$0\" || exit\n{script}", Directory];
+        return ExternalProgram.RunAsync(Shell[0], arguments, cancellationToken, timeoutSeconds: 60);
+    }
 }

@@ -12,8 +12,8 @@ namespace AspireRedis.Hosting;
 public sealed class RedisClusterResource : RedisDeploymentResource
 {
     // This time is long enough for all nodes to start one after another.
-    private static readonly TimeSpan s_formBound = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_formTimeout = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(200);
 
     private RedisClusterControl? _control;
 
@@ -37,30 +37,41 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     internal RedisClusterTopology Topology => (RedisClusterTopology)Layout;
 
     /// <summary>Gets the object that manages the cluster from this machine.</summary>
-    internal override RedisClusterControl Probe => LazyInitializer.EnsureInitialized(ref _control, () => new(Topology, ReachedAt));
+    internal override RedisClusterControl Probe
+        => LazyInitializer.EnsureInitialized(ref _control, () => new(Topology, ReachedAt));
 
     /// <summary>Gets the number of shards, including those without slots.</summary>
     internal int Shards => Options.Primaries + Options.SpareShards;
 
-    internal override async Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
-        string? bind, CancellationToken cancellationToken)
-        => RedisClusterTopology.Create(
-            Options with
-            {
-                Password = await PasswordAsync(cancellationToken), ServiceUsers = Users, Tls = Tls, Bind = bind,
-            }, place, busPort);
+    internal override async Task<NodeLayout> LayOutAsync(
+        Func<string, RedisRole, RedisAddress> place,
+        Func<string, int> busPort,
+        string? bind,
+        CancellationToken cancellationToken)
+    {
+        var options = Options with
+        {
+            Password = await PasswordAsync(cancellationToken),
+            ServiceUsers = Users,
+            Tls = Tls,
+            Bind = bind,
+        };
+        return RedisClusterTopology.Create(options, place, busPort);
+    }
 
     /// <summary>Forms the cluster, because its nodes do not discover each other automatically.</summary>
     internal override async Task JoinAsync(ILogger logger, CancellationToken stopping)
     {
-        var reason = "";
+        var lastProblem = "";
         while (!stopping.IsCancellationRequested)
         {
             try
             {
-                await Probe.FormAsync(s_formBound, stopping);
-                logger.LogInformation("The cluster is ready. It has {Primaries} primaries with {Replicas} replicas each.",
-                    Options.Primaries, Options.ReplicasPerPrimary);
+                await Probe.FormAsync(s_formTimeout, stopping);
+                logger.LogInformation(
+                    "The cluster is ready. It has {Primaries} primaries with {Replicas} replicas each.",
+                    Options.Primaries,
+                    Options.ReplicasPerPrimary);
                 return;
             }
             catch (IOException)
@@ -73,13 +84,15 @@ public sealed class RedisClusterResource : RedisDeploymentResource
             }
             catch (Exception e)
             {
-                if (e.Message != reason)
+                if (e.Message != lastProblem)
                 {
                     logger.LogWarning("The cluster is not ready yet. Retrying: {Reason}", e.Message);
                 }
-                reason = e.Message;
+
+                lastProblem = e.Message;
             }
-            await Task.Delay(s_pause, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            await Task.Delay(s_retryInterval, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 }

@@ -8,7 +8,8 @@ namespace AspireRedis.Hosting;
 /// <summary>A group of Redis nodes that clients use together. Each node is also a separate resource.</summary>
 public abstract class RedisDeploymentResource : Resource, IResourceWithConnectionString, IResourceWithWaitSupport
 {
-    private readonly TaskCompletionSource<NodeLayout> _layout = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<NodeLayout> _layout =
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private protected RedisDeploymentResource(string name, INodeRuntime runtime)
         : base(name)
@@ -33,10 +34,19 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     internal RedisTls? GivenTls { get; set; }
 
     /// <summary>Gets the TLS settings; null for plain text. The files exist once the deployment has been prepared.</summary>
-    internal RedisTls? Tls => !TlsEnabled ? null : (GivenTls ?? DevelopmentCertificates.In(Runtime.CertificateDirectory)) with
+    internal RedisTls? Tls
     {
-        DirectoryOnNodes = Runtime.CertificateDirectoryOnNodes,
-    };
+        get
+        {
+            if (!TlsEnabled)
+            {
+                return null;
+            }
+
+            var files = GivenTls ?? CertificateAuthority.FilesIn(Runtime.CertificateDirectory);
+            return files with { DirectoryOnNodes = Runtime.CertificateDirectoryOnNodes };
+        }
+    }
 
     /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
     public IReadOnlyList<IRedisNodeResource> Nodes { get; internal set; } = [];
@@ -80,7 +90,10 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <param name="busPort">Returns the cluster bus port for a node with the given name.</param>
     /// <param name="bind">The Redis setting <c>bind</c>; null for the node's address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    internal abstract Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort, string? bind,
+    internal abstract Task<NodeLayout> LayOutAsync(
+        Func<string, RedisRole, RedisAddress> place,
+        Func<string, int> busPort,
+        string? bind,
         CancellationToken cancellationToken);
 
     /// <summary>Completes the deployment after its nodes have started.</summary>
@@ -99,14 +112,16 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Returns the connection string for a user; null means the default user.</summary>
     internal abstract ReferenceExpression ConnectionStringFor(string? user);
 
-    internal Task<NodeLayout> PreparedAsync(CancellationToken cancellationToken) => _layout.Task.WaitAsync(cancellationToken);
+    internal Task<NodeLayout> PreparedAsync(CancellationToken cancellationToken)
+        => _layout.Task.WaitAsync(cancellationToken);
 
-    internal void Prepared(NodeLayout layout)
+    internal void SetLayout(NodeLayout layout)
     {
         if (TlsEnabled && GivenTls is null)
         {
             DevelopmentCertificates.Write(Runtime.CertificateDirectory, layout.Nodes.Select(n => n.Host));
         }
+
         _layout.TrySetResult(layout);
     }
 
@@ -117,12 +132,18 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         {
             DevelopmentCertificates.Delete(Runtime.CertificateDirectory);
         }
+
         await Runtime.CleanUpAsync(this);
     }
 
-    internal void NotPrepared(Exception reason) => _layout.TrySetException(reason);
+    internal void SetFailure(Exception reason) => _layout.TrySetException(reason);
 
     internal IRedisNodeResource ResourceOf(RedisNode node) => Nodes.First(n => n.NodeName == node.Name);
+
+    /// <summary>Returns the name of a node's resource.</summary>
+    internal string NameOf(RedisNode node) => ResourceOf(node).Name;
+
+    internal string ResourceNameOf(string nodeName) => $"{Name}-{nodeName}";
 
     internal RedisNode NodeOf(IRedisNodeResource resource) => Layout.Nodes.First(n => n.Name == resource.NodeName);
 
@@ -133,7 +154,8 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// Gets the value of <see cref="EndpointMapReference"/>; null if this machine reaches the nodes at their own addresses.
     /// </summary>
     internal string? EndpointMap => NodesReachEachOther && Runtime.HasOwnAddresses
-        ? string.Join(',', Layout.Nodes.Select(node => $"{node.Address}={ReachedAt(node)}")) : null;
+        ? string.Join(',', Layout.Nodes.Select(node => $"{node.Address}={ReachedAt(node)}"))
+        : null;
 
     /// <summary>Returns a connection string that lists the given nodes, with credentials and TLS settings if there are any.</summary>
     private protected ReferenceExpression ListOf(IEnumerable<IRedisNodeResource> nodes, string suffix, string? user)
@@ -145,10 +167,13 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
             {
                 builder.AppendLiteral(",");
             }
+
             // Uses the IP address, because a host name can have several, and Redis listens on only one of them.
-            builder.Append(
-                $"{node.PrimaryEndpoint.Property(EndpointProperty.IPV4Host)}:{node.PrimaryEndpoint.Property(EndpointProperty.Port)}");
+            var host = node.PrimaryEndpoint.Property(EndpointProperty.IPV4Host);
+            var port = node.PrimaryEndpoint.Property(EndpointProperty.Port);
+            builder.Append($"{host}:{port}");
         }
+
         builder.AppendLiteral(suffix);
         if ((user ?? DefaultUser) is { } name)
         {
@@ -159,10 +184,12 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         {
             builder.Append($",password={PasswordParameter}");
         }
+
         if (Tls is { } tls)
         {
             builder.AppendLiteral(tls.Suffix);
         }
+
         return builder.Build();
     }
 
@@ -180,10 +207,12 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         {
             yield return new("Password", ReferenceExpression.Create($"{PasswordParameter}"));
         }
+
         if (Tls is { IsTrustedAlready: false } tls)
         {
             yield return new("CaFile", ReferenceExpression.Create($"{tls.CaFile}"));
         }
+
         if (NodesReachEachOther && Runtime.HasOwnAddresses)
         {
             yield return new("EndpointMap", ReferenceExpression.Create($"{new EndpointMapReference(this)}"));

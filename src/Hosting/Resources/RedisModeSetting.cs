@@ -11,9 +11,16 @@ internal static class RedisModeSetting
     public static RedisMode Read(IConfiguration configuration)
     {
         var setting = configuration[Key];
-        return Enum.TryParse(string.IsNullOrWhiteSpace(setting) ? nameof(RedisMode.Auto) : setting, ignoreCase: true, out RedisMode mode)
-            && Enum.IsDefined(mode)
-            ? mode
-            : throw new InvalidOperationException($"{Key} is '{setting}', but must be auto, container or executable.");
+        if (string.IsNullOrWhiteSpace(setting))
+        {
+            return RedisMode.Auto;
+        }
+
+        if (!Enum.TryParse(setting, ignoreCase: true, out RedisMode mode) || !Enum.IsDefined(mode))
+        {
+            throw new InvalidOperationException($"{Key} is '{setting}', but must be auto, container or executable.");
+        }
+
+        return mode;
     }
 }

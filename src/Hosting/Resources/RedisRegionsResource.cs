@@ -13,11 +13,19 @@ namespace AspireRedis.Hosting;
 /// </summary>
 public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
 {
-    internal RedisRegionsResource(string name, RedisSentinelResource active, string activeRegion, RedisSentinelResource standby,
-        string standbyRegion, RedlockNodesResource witnesses)
-        : base(name)
+    internal RedisRegionsResource(
+        RedisSentinelResource active,
+        string activeRegion,
+        RedisSentinelResource standby,
+        string standbyRegion,
+        RedlockNodesResource witnesses)
+        : base($"{active.Name}-regions")
     {
-        (Active, ActiveRegion, Standby, StandbyRegion, Witnesses) = (active, activeRegion, standby, standbyRegion, witnesses);
+        Active = active;
+        ActiveRegion = activeRegion;
+        Standby = standby;
+        StandbyRegion = standbyRegion;
+        Witnesses = witnesses;
     }
 
     /// <summary>Gets the deployment that is initially active.</summary>
@@ -56,23 +64,37 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressNotAvailable)
         {
             throw new InvalidOperationException(
-                $"The containers cannot connect to this machine, because their gateway {host} is not one of its addresses. "
-                + $"Use Docker on Linux, or set {RedisModeSetting.Key} to executable.", e);
+                $"The containers cannot connect to this machine, "
+                + $"because their gateway {host} is not one of its addresses. "
+                + $"Use Docker on Linux, or set {RedisModeSetting.Key} to executable.",
+                e);
         }
     }
+
+    /// <summary>Waits until all nodes have addresses.</summary>
+    internal Task PreparedAsync(CancellationToken cancellationToken)
+        => Task.WhenAll(
+            Active.PreparedAsync(cancellationToken),
+            Standby.PreparedAsync(cancellationToken),
+            Witnesses.PreparedAsync(cancellationToken));
 
     /// <summary>Returns the configuration settings for a process in a region.</summary>
     /// <param name="region">The region of the process.</param>
     /// <param name="control">Whether the process administers both regions.</param>
     /// <param name="user">The service's Redis user; null for the user that all services can share.</param>
-    /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. The method waits until all nodes have addresses.
-    /// </param>
-    internal async Task<IEnumerable<(string Name, string Value)>> SettingsAsync(string region, bool control, string? user,
-        CancellationToken cancellationToken)
+    internal Dictionary<string, string> SettingsFor(string region, bool control, string? user)
     {
-        await Task.WhenAll(new RedisDeploymentResource[] { Active, Standby, Witnesses }.Select(d => d.PreparedAsync(cancellationToken)));
-        return Settings(region, control, user);
+        var settings = RegionSettings.Of(
+            region,
+            [
+                (ActiveRegion, Active.Topology, Active.EndpointMap),
+                (StandbyRegion, Standby.Topology, Standby.EndpointMap),
+            ],
+            Witnesses.Topology.LockNodesConnectionString,
+            LinkTo,
+            control,
+            user);
+        return settings.ToDictionary();
     }
 
     /// <summary>Returns the options that the AppHost uses to administer the regions.</summary>
@@ -82,18 +104,17 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
     /// </param>
     internal RegionOptions OptionsFor(string from, bool linked)
     {
-        var settings = Settings(from, control: true, user: null).Select(s => KeyValuePair.Create(s.Name, (string?)s.Value));
+        var settings = SettingsFor(from, control: true, user: null);
         var options = new RegionOptions();
-        options.Bind(new ConfigurationBuilder().AddInMemoryCollection(settings).Build());
-        foreach (var region in options.Regions.Where(_ => !linked))
+        options.Bind(new ConfigurationBuilder().AddInMemoryCollection(settings!).Build());
+        if (!linked)
         {
-            region.Links.Clear();
+            foreach (var region in options.Regions)
+            {
+                region.Links.Clear();
+            }
         }
+
         return options;
     }
-
-    private IEnumerable<(string Name, string Value)> Settings(string region, bool control, string? user)
-        => RegionSettings.Of(region,
-            [(ActiveRegion, Active.Topology, Active.EndpointMap), (StandbyRegion, Standby.Topology, Standby.EndpointMap)],
-            Witnesses.Topology.LockNodesConnectionString, LinkTo, control, user);
 }

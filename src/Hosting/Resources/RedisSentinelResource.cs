@@ -12,7 +12,7 @@ namespace AspireRedis.Hosting;
 public sealed class RedisSentinelResource : RedisTopologyResource
 {
     internal RedisSentinelResource(string name, INodeRuntime runtime)
-        : base(name, new RedisTopologyOptions(), runtime)
+        : base(name, runtime)
     {
     }
 
@@ -40,18 +40,24 @@ public sealed class RedisSentinelResource : RedisTopologyResource
         {
             return options;
         }
-        options = options with { Users = RedisRegionUsers.FromSecret((await Secret!.GetValueAsync(cancellationToken))!) };
+
+        var secret = await Secret!.GetValueAsync(cancellationToken);
+        options = options with { Users = RedisRegionUsers.FromSecret(secret!) };
         if (Regions.Standby != this)
         {
             return options;
         }
-        var active = await Regions.Active.PreparedTopologyAsync(cancellationToken);
-        return options with { Standby = new RedisStandby(Regions.LinkTo(active.Primary.Address), active.Options.Users!) };
+
+        await Regions.Active.PreparedAsync(cancellationToken);
+        var active = Regions.Active.Topology;
+        var primary = Regions.LinkTo(active.Primary.Address);
+        return options with { Standby = new RedisStandby(primary, active.Options.Users!) };
     }
 
     internal override string TypeName => "Redis Sentinel deployment";
 
     internal override bool NodesReachEachOther => true;
 
-    internal override RedisTopologyOptions With(RedisPersistence persistence) => Options with { Persistence = persistence };
+    internal override RedisTopologyOptions With(RedisPersistence persistence)
+        => Options with { Persistence = persistence };
 }

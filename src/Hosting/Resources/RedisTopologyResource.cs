@@ -6,11 +6,13 @@ namespace AspireRedis.Hosting;
 /// <summary>A Redis deployment that is configured with <see cref="RedisTopologyOptions"/>.</summary>
 public abstract class RedisTopologyResource : RedisDeploymentResource
 {
-    private protected RedisTopologyResource(string name, RedisTopologyOptions options, INodeRuntime runtime)
-        : base(name, runtime) => Options = options;
+    private protected RedisTopologyResource(string name, INodeRuntime runtime)
+        : base(name, runtime)
+    {
+    }
 
     /// <summary>Gets the options of the nodes.</summary>
-    public RedisTopologyOptions Options { get; internal set; }
+    public RedisTopologyOptions Options { get; internal set; } = new();
 
     /// <inheritdoc cref="RedisDeploymentResource.Layout"/>
     internal RedisTopology Topology => (RedisTopology)Layout;
@@ -19,18 +21,25 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
 
     internal override RedisTopologyProbe Probe => new(Topology, ReachedAt);
 
-    /// <inheritdoc cref="RedisDeploymentResource.PreparedAsync"/>
-    internal async Task<RedisTopology> PreparedTopologyAsync(CancellationToken cancellationToken)
-        => (RedisTopology)await PreparedAsync(cancellationToken);
-
     /// <summary>Returns the options with a different persistence setting.</summary>
     internal abstract RedisTopologyOptions With(RedisPersistence persistence);
 
-    internal override async Task<NodeLayout> LayOutAsync(Func<string, RedisRole, RedisAddress> place, Func<string, int> busPort,
-        string? bind, CancellationToken cancellationToken)
-        => RedisTopology.Create(await StartOptionsAsync(cancellationToken) with { Bind = bind }, place);
+    internal override async Task<NodeLayout> LayOutAsync(
+        Func<string, RedisRole, RedisAddress> place,
+        Func<string, int> busPort,
+        string? bind,
+        CancellationToken cancellationToken)
+    {
+        var options = await StartOptionsAsync(cancellationToken);
+        return RedisTopology.Create(options with { Bind = bind }, place);
+    }
 
     /// <summary>Returns the options, including the values that are known only after the application has started.</summary>
     private protected virtual async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
-        => Options with { Password = await PasswordAsync(cancellationToken), ServiceUsers = Users, Tls = Tls };
+        => Options with
+        {
+            Password = await PasswordAsync(cancellationToken),
+            ServiceUsers = Users,
+            Tls = Tls,
+        };
 }

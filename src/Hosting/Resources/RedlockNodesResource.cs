@@ -10,8 +10,17 @@ namespace AspireRedis.Hosting;
 public sealed class RedlockNodesResource : RedisTopologyResource
 {
     internal RedlockNodesResource(string name, int count, INodeRuntime runtime)
-        : base(name, new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = count, OnlyLockNodes = true }, runtime)
-        => Options = With(RedisPersistence.AofAlways);
+        : base(name, runtime)
+    {
+        Options = new RedisTopologyOptions
+        {
+            Replicas = 0,
+            Sentinels = 0,
+            LockNodes = count,
+            OnlyLockNodes = true,
+            LockNodePersistence = RedisPersistence.AofAlways,
+        };
+    }
 
     internal override ReferenceExpression ConnectionStringFor(string? user) => ListOf(Nodes, "", user);
 
@@ -19,5 +28,6 @@ public sealed class RedlockNodesResource : RedisTopologyResource
 
     internal override bool NodesReachEachOther => false;
 
-    internal override RedisTopologyOptions With(RedisPersistence persistence) => Options with { LockNodePersistence = persistence };
+    internal override RedisTopologyOptions With(RedisPersistence persistence)
+        => Options with { LockNodePersistence = persistence };
 }

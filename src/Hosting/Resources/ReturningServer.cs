@@ -12,7 +12,9 @@ internal static class ReturningServer
     /// Returns the arguments that make a server replicate from the current primary. The list is empty if the server itself is the primary,
     /// or if the primary is unknown.
     /// </summary>
-    public static async Task<IReadOnlyList<string>> ArgumentsAsync(RedisDeploymentResource deployment, RedisNode node,
+    public static async Task<IReadOnlyList<string>> ArgumentsAsync(
+        RedisDeploymentResource deployment,
+        RedisNode node,
         CancellationToken cancellationToken)
     {
         if (node.Role is not (RedisRole.Primary or RedisRole.Replica)
@@ -20,6 +22,7 @@ internal static class ReturningServer
         {
             return [];
         }
+
         try
         {
             var primary = await sentinel.Probe.CurrentPrimaryAsync(cancellationToken);

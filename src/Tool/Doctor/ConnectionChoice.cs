@@ -30,15 +30,13 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
         EndpointMap? map = null;
         try
         {
-            var text = connection is null ? null : Find(connection);
-            if (text is null)
+            var options = RedisConnectionString.Parse(Choose());
+            if (options.EndPoints.Count == 0)
             {
-                var usual = Find("redis");
-                text = connection ?? (file is not null ? Read(file).Trim()
-                    : usual ?? OfRun(environment(RunVariable) ?? Path.Combine(".run", "endpoints.env")));
+                throw new ArgumentException("The connection string has no endpoint.");
             }
-            var options = RedisConnectionString.Parse(text);
-            return options.EndPoints.Count == 0 ? throw new ArgumentException("The connection string has no endpoint.") : new(options, map);
+
+            return new ConnectionChoice(options, map);
         }
         catch (ArgumentException e) when (e.InnerException is AuthenticationException)
         {
@@ -50,8 +48,32 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
             throw new ArgumentException("The connection string or the endpoint map is invalid.", e);
         }
 
-        string? Find(string name)
-            => RedisConnectionString.Find(key => environment(key.Replace(":", "__", StringComparison.Ordinal)), name, out map);
+        string Choose()
+        {
+            if (connection is not null && Find(connection) is { } named)
+            {
+                return named;
+            }
+
+            // This call also finds the endpoint map, which applies to the other sources too.
+            var fromEnvironment = Find("redis");
+            if (connection is not null)
+            {
+                return connection;
+            }
+
+            if (file is not null)
+            {
+                return Read(file).Trim();
+            }
+
+            return fromEnvironment ?? OfRun(environment(RunVariable) ?? Path.Combine(".run", "endpoints.env"));
+        }
+
+        string? Find(string name) => RedisConnectionString.Find(
+            key => environment(key.Replace(":", "__", StringComparison.Ordinal)),
+            name,
+            out map);
     }
 
     private static string OfRun(string path)
@@ -60,14 +82,34 @@ internal sealed record ConnectionChoice(ConfigurationOptions Options, EndpointMa
         {
             throw new ArgumentException($"./run is not running. Pass a connection string, or set {Variable}.");
         }
-        var values = Read(path).Split('\n').Select(line => line.Split('=', 2)).Where(pair => pair.Length == 2)
-            .ToDictionary(pair => pair[0], pair => pair[1].Trim('\'', '\r'), StringComparer.Ordinal);
-        var nodes = Word("", "SENTINELS") is { Length: > 0 } sentinels ? sentinels + Word(",serviceName=", "REDIS_SERVICE")
-            : Word("", "CLUSTER_NODES") is { Length: > 0 } cluster ? cluster
-            : throw new ArgumentException($"{path} has no Redis endpoint.");
-        return nodes + Word(",user=", "REDIS_USER") + Word(",password=", "REDIS_PASSWORD") + Word(",sslCaFile=", "REDIS_CA_FILE");
 
-        string Word(string before, string name) => values.GetValueOrDefault(name) is { Length: > 0 } value ? before + value : "";
+        var values = new Dictionary<string, string>();
+        foreach (var line in Read(path).Split('\n'))
+        {
+            if (line.Split('=', 2) is [var name, var value])
+            {
+                values[name] = value.Trim('\'', '\r');
+            }
+        }
+
+        var nodes = Part("", "CLUSTER_NODES");
+        if (Part("", "SENTINELS") is { Length: > 0 } sentinels)
+        {
+            nodes = sentinels + Part(",serviceName=", "REDIS_SERVICE");
+        }
+
+        if (nodes.Length == 0)
+        {
+            throw new ArgumentException($"{path} has no Redis endpoint.");
+        }
+
+        return nodes
+            + Part(",user=", "REDIS_USER")
+            + Part(",password=", "REDIS_PASSWORD")
+            + Part(",sslCaFile=", "REDIS_CA_FILE");
+
+        string Part(string prefix, string name)
+            => values.GetValueOrDefault(name) is { Length: > 0 } value ? prefix + value : "";
     }
 
     private static string Read(string path)

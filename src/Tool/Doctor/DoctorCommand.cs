@@ -21,10 +21,18 @@ internal static class DoctorCommand
         }.RejectOptions();
         var file = new Option<string?>("--file") { Description = "A file with the connection string." };
         var rules = new Option<bool>("--rules") { Description = "List the rules and exit." };
-        var trial = new Option<bool>("--try") { Description = "Use each feature once with keys of its own, and delete these keys." };
-        var command = new Command(Name, "Finds problems in a running Redis deployment and suggests fixes. Only --try writes to it.")
+        var trial = new Option<bool>("--try")
         {
-            connection, file, rules, trial,
+            Description = "Use each feature once with keys of its own, and delete these keys.",
+        };
+        var command = new Command(
+            Name,
+            "Finds problems in a running Redis deployment and suggests fixes. Only --try writes to it.")
+        {
+            connection,
+            file,
+            rules,
+            trial,
         };
         command.Validators.Add(result =>
         {
@@ -40,25 +48,42 @@ internal static class DoctorCommand
                 Report.WriteRules(parse.InvocationConfiguration.Output);
                 return ExitCode.Success;
             }
-            var choice = ConnectionChoice.Make(parse.GetValue(connection), parse.GetValue(file), Environment.GetEnvironmentVariable);
-            if (parse.GetValue(trial))
-            {
-                choice.Map?.ApplyTo(choice.Options);
-                var results = await FeatureTrial.RunAsync(choice.Options, cancellationToken);
-                parse.Write(results, string.Join('\n', results));
-                return results.All(result => result.Error is null || result.IsOptional) ? ExitCode.Success : ExitCode.ProblemsFound;
-            }
-            var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
-            var findings = Rule.Examine(deployment);
-            parse.Write(
-                new
-                {
-                    Deployment = deployment.Describe(),
-                    Findings = findings.Select(f => new { f.Rule.Id, f.Rule.Severity, f.What, f.Where, f.Rule.Reason, f.Cure }),
-                    deployment.NotExamined,
-                },
-                Report.Of(deployment, findings));
-            return findings.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
+
+            var choice = ConnectionChoice.Make(
+                parse.GetValue(connection),
+                parse.GetValue(file),
+                Environment.GetEnvironmentVariable);
+            return parse.GetValue(trial)
+                ? await TryFeaturesAsync(choice, parse, cancellationToken)
+                : await ExamineAsync(choice, parse, cancellationToken);
         });
+    }
+
+    private static async Task<int> TryFeaturesAsync(
+        ConnectionChoice choice,
+        ParseResult parse,
+        CancellationToken cancellationToken)
+    {
+        choice.Map?.ApplyTo(choice.Options);
+        var results = await FeatureTrial.RunAsync(choice.Options, cancellationToken);
+        parse.Write(results, string.Join('\n', results));
+        return results.All(r => r.Error is null || r.IsOptional) ? ExitCode.Success : ExitCode.ProblemsFound;
+    }
+
+    private static async Task<int> ExamineAsync(
+        ConnectionChoice choice,
+        ParseResult parse,
+        CancellationToken cancellationToken)
+    {
+        var deployment = await new DeploymentReader(choice).ReadAsync(cancellationToken);
+        var findings = Rule.Examine(deployment);
+        var json = new
+        {
+            Deployment = deployment.Describe(),
+            Findings = findings.Select(f => new { f.Rule.Id, f.Rule.Severity, f.What, f.Where, f.Rule.Reason, f.Fix }),
+            deployment.NotExamined,
+        };
+        parse.Write(json, Report.Of(deployment, findings));
+        return findings.Count == 0 ? ExitCode.Success : ExitCode.ProblemsFound;
     }
 }

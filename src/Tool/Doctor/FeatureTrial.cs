@@ -12,156 +12,243 @@ namespace AspireRedis.Tool.Doctor;
 /// <param name="Error">The reason why the feature does not work; null if it works.</param>
 internal sealed record TrialResult(string Feature, bool IsOptional, string? Error)
 {
-    public override string ToString() => $"{(Error is null ? "ok" : IsOptional ? "missing" : "FAILED"),-8} {Feature}{(Error is null ? "" : $": {Error}")}";
+    public override string ToString()
+    {
+        if (Error is null)
+        {
+            return $"ok       {Feature}";
+        }
+
+        return IsOptional ? $"missing  {Feature}: {Error}" : $"FAILED   {Feature}: {Error}";
+    }
 }
 
 /// <summary>
 /// Uses each feature of the library once. The names of all keys contain a random text, by which they are deleted afterwards.
 /// </summary>
-internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChannelHandler<FeatureTrial.Said>, IRecurringJob
+internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, IChannelHandler<FeatureTrial.TrialMessage>, IRecurringJob
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(15);
 
     private readonly string _name = $"doctor-{Guid.NewGuid():N}";
-    private readonly ConcurrentDictionary<string, TaskCompletionSource> _arrivals = new();
+    private readonly ConcurrentDictionary<string, TaskCompletionSource> _receipts = new();
     private readonly List<TrialResult> _results = [];
+    private IServiceProvider? _services;
 
     /// <summary>Tries the features, and returns their results. If the library cannot start, this is the only result.</summary>
-    public static async Task<IReadOnlyList<TrialResult>> RunAsync(ConfigurationOptions options, CancellationToken cancellationToken)
+    public static async Task<IReadOnlyList<TrialResult>> RunAsync(
+        ConfigurationOptions options,
+        CancellationToken cancellationToken)
     {
         var trial = new FeatureTrial();
         await using var deployment = await RedisDeployment.ConnectAsync(options);
         using var host = trial.CreateHost(deployment);
+        trial._services = host.Services;
         try
         {
-            await trial.TryAsync("start", async token =>
-            {
-                await deployment.WaitUntilStartedAsync(token);
-                await Task.WhenAll(
-                    deployment.Primaries.Select(primary => ServerRequirements.CheckAsync(primary, Durability.Memory, token)));
-                await host.StartAsync(token);
-            }, cancellationToken);
+            await trial.TryAsync("start", token => StartAsync(deployment, host, token), cancellationToken);
             if (trial._results[0].Error is null)
             {
-                await trial.TryFeaturesAsync(host.Services, cancellationToken);
+                await trial.TryFeaturesAsync(cancellationToken);
             }
         }
         finally
         {
             await host.StopAsync(CancellationToken.None);
-            await (trial._results is [{ Error: not null }] ? Task.CompletedTask
-                : trial.TryAsync("clean-up", _ => trial.DeleteKeysAsync(deployment), CancellationToken.None));
+            if (trial._results is not [{ Error: not null }])
+            {
+                await trial.TryAsync("clean-up", _ => trial.DeleteKeysAsync(deployment), CancellationToken.None);
+            }
         }
+
         return trial._results;
     }
 
-    public Task HandleAsync(Happened message, EventContext context, CancellationToken cancellationToken)
-        => message.Text == "poison" ? throw new PermanentFailureException("The trial needs a dead letter.") : Arrive(message.Text);
+    public Task HandleAsync(TrialEvent message, EventContext context, CancellationToken cancellationToken)
+    {
+        if (message.Text == "poison")
+        {
+            throw new PermanentFailureException("The trial needs a dead letter.");
+        }
 
-    public Task HandleAsync(Said message, CancellationToken cancellationToken) => Arrive(message.Text);
+        return MarkReceived(message.Text);
+    }
 
-    public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => Arrive("job");
+    public Task HandleAsync(TrialMessage message, CancellationToken cancellationToken) => MarkReceived(message.Text);
 
-    private static void Expect(bool condition, string otherwise) => _ = condition ? true : throw new InvalidOperationException(otherwise);
+    public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken) => MarkReceived("job");
+
+    private static void Expect(bool condition, string failure)
+    {
+        if (!condition)
+        {
+            throw new InvalidOperationException(failure);
+        }
+    }
+
+    private static async Task StartAsync(RedisDeployment deployment, IHost host, CancellationToken token)
+    {
+        await deployment.WaitUntilStartedAsync(token);
+        foreach (var primary in deployment.Primaries)
+        {
+            await ServerRequirements.CheckAsync(primary, Durability.Memory, token);
+        }
+
+        await host.StartAsync(token);
+    }
 
     private IHost CreateHost(RedisDeployment deployment)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddSingleton(deployment).AddSingleton(this).AddRedisCoordinationCore()
+        builder.Services
+            .AddSingleton(deployment)
+            .AddSingleton(this)
+            .AddRedisCoordinationCore()
             .ConfigureRecord<Counter>(record => record.Name = _name)
-            .ConfigureEvent<Happened>(events => events.Stream = _name)
-            .ConfigureChannel<Said>(channel => channel.Name = _name)
-            .ConfigureChannel<SaidInShard>(channel => (channel.Name, channel.Sharded) = ($"{_name}-sharded", true))
-            .AddHandler<Happened, FeatureTrial>(_name)
+            .ConfigureEvent<TrialEvent>(events => events.Stream = _name)
+            .ConfigureChannel<TrialMessage>(channel => channel.Name = _name)
+            .ConfigureChannel<ShardedTrialMessage>(channel =>
+            {
+                channel.Name = $"{_name}-sharded";
+                channel.Sharded = true;
+            })
+            .AddHandler<TrialEvent, FeatureTrial>(_name)
             .ConfigureRecord<RecurringJobState>(record => record.Name = $"{_name}-job")
             .ConfigureRecord<RecurringJobDeclaration>(record => record.Name = $"{_name}-declaration")
             .AddRecurringJob<FeatureTrial>(_name, "* * * * * *");
         return builder.Build();
     }
 
-    private async Task TryFeaturesAsync(IServiceProvider services, CancellationToken stopping)
+    private T Get<T>()
+        where T : notnull
+        => _services!.GetRequiredService<T>();
+
+    private async Task TryFeaturesAsync(CancellationToken stopping)
     {
-        var (store, events, channels) = (Get<IRedisStore>(), Get<IEventPublisher>(), Get<IChannels>());
-        await TryAsync("transactions", async token =>
+        var exclusiveLocks = Get<ISharedLeaseProvider>().Exclusive;
+        var semaphores = Get<ISemaphoreProvider>().WithPermits(1);
+        await TryAsync("transactions", UseTransactionsAsync, stopping);
+        await TryAsync("locks", token => UseLockAsync(Get<ILeaseProvider>(), "lock", token), stopping);
+        await TryAsync("shared locks", token => UseLockAsync(exclusiveLocks, "shared", token), stopping);
+        await TryAsync("semaphores", token => UseLockAsync(semaphores, "permit", token), stopping);
+        await TryAsync("events", UseEventsAsync, stopping);
+        await TryAsync("timers", UseTimersAsync, stopping);
+        await TryAsync("dead letters", UseDeadLettersAsync, stopping);
+        await TryAsync("jobs", token => WaitForAsync("job", token), stopping);
+        await TryAsync("rate limits", UseRateLimitsAsync, stopping);
+        await TryAsync("channels", token => UseChannelAsync(new TrialMessage("message"), token), stopping);
+        await TryAsync(
+            "sharded channels",
+            token => UseChannelAsync(new ShardedTrialMessage("sharded"), token),
+            stopping,
+            isOptional: true);
+        foreach (var level in new[] { Durability.Replica, Durability.Fsync })
         {
-            await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => store.TransactAsync(
-                async tx => tx.Set("a", new Counter(((await tx.GetAsync<Counter>("a"))?.Value ?? 0) + 1)), token)));
-            Expect(await store.GetAsync<Counter>("a", token) is { Value: 20 }, "Some changes were lost.");
-        }, stopping);
-        await TryAsync("locks", token => TakeTurnsAsync(Get<ILeaseProvider>(), "lock", token), stopping);
-        await TryAsync("shared locks", token => TakeTurnsAsync(Get<ISharedLeaseProvider>().Exclusive, "shared", token), stopping);
-        await TryAsync("semaphores", token => TakeTurnsAsync(Get<ISemaphoreProvider>().WithPermits(1), "permit", token), stopping);
-        await TryAsync("events", token => UntilAsync("event", events.PublishAsync(new Happened("event"), token), token), stopping);
-        await TryAsync("timers", token => UntilAsync(
-            "timer", events.ScheduleAsync(new Happened("timer"), TimeSpan.FromMilliseconds(100), null, token), token), stopping);
-        await TryAsync("dead letters", async token =>
-        {
-            await events.PublishAsync(new Happened("poison"), token);
-            while ((await Get<IDeadLetters>().ListAsync(_name, cancellationToken: token)).Items.Count == 0)
-            {
-                await Task.Delay(50, token);
-            }
-        }, stopping);
-        await TryAsync("jobs", token => UntilAsync("job", Task.CompletedTask, token), stopping);
-        await TryAsync("rate limits", async token =>
-        {
-            var limit = new FixedWindowLimit
-            {
-                Policy = _name, PermitLimit = 2, Window = TimeSpan.FromDays(1), DecisionTimeout = s_bound / 3,
-            };
-            // Separate limiters share their limit only through Redis. The test uses four limiter keys, so that one Redis call can
-            // contain keys from different cluster slots.
-            var leases = await Task.WhenAll(Enumerable.Range(0, 16).Select(async request =>
-            {
-                await using var limiter = Get<IRateLimiters>().Create(limit, $"{request % 4}");
-                using var lease = await limiter.AcquireAsync(1, token);
-                return lease.IsAcquired;
-            }));
-            Expect(leases.Count(isAcquired => isAcquired) == 8, "The limit was not shared.");
-        }, stopping);
-        await TryAsync("channels", token => EchoAsync(new Said("message"), token), stopping);
-        await TryAsync("sharded channels", token => EchoAsync(new SaidInShard("sharded"), token), stopping, isOptional: true);
-        foreach (var level in (Durability[])[Durability.Replica, Durability.Fsync])
-        {
-            await TryAsync($"durability {level}", token => store.WriteAsync(tx => tx.Set("b", new Counter(1)), new() { Durability = level }, token),
-                stopping, isOptional: true);
-        }
-
-        T Get<T>()
-            where T : notnull => services.GetRequiredService<T>();
-
-        async Task EchoAsync<T>(T message, CancellationToken token)
-            where T : Said
-        {
-            await using var subscription = await channels.SubscribeAsync<T>(this, token);
-            await UntilAsync(message.Text, channels.SendAsync(message, token), token);
+            await TryAsync($"durability {level}", token => WriteAsync(level, token), stopping, isOptional: true);
         }
     }
 
-    private async Task TakeTurnsAsync(ILeaseProvider leases, string kind, CancellationToken token)
+    private async Task UseTransactionsAsync(CancellationToken token)
+    {
+        const int Writers = 20;
+        var store = Get<IRedisStore>();
+        await Task.WhenAll(Enumerable.Range(0, Writers).Select(_ => store.TransactAsync(IncrementAsync, token)));
+        Expect(await store.GetAsync<Counter>("a", token) is { Value: Writers }, "Some changes were lost.");
+
+        static async Task IncrementAsync(IRedisTransaction transaction)
+        {
+            var counter = await transaction.GetAsync<Counter>("a");
+            transaction.Set("a", new Counter((counter?.Value ?? 0) + 1));
+        }
+    }
+
+    private async Task UseLockAsync(ILeaseProvider leases, string kind, CancellationToken token)
     {
         var holders = 0;
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(async _ =>
+        await Task.WhenAll(HoldAsync(), HoldAsync(), HoldAsync(), HoldAsync());
+
+        async Task HoldAsync()
         {
             await using var lease = await leases.AcquireAsync($"{_name}:{kind}", cancellationToken: token);
             Expect(Interlocked.Increment(ref holders) == 1, "The lock had two holders.");
             await Task.Delay(10, token);
             Interlocked.Decrement(ref holders);
-        }));
+        }
     }
 
-    private async Task TryAsync(string feature, Func<CancellationToken, Task> useAsync, CancellationToken stopping, bool isOptional = false)
+    private async Task UseEventsAsync(CancellationToken token)
     {
-        using var bound = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        bound.CancelAfter(s_bound);
+        await Get<IEventPublisher>().PublishAsync(new TrialEvent("event"), token);
+        await WaitForAsync("event", token);
+    }
+
+    private async Task UseTimersAsync(CancellationToken token)
+    {
+        await Get<IEventPublisher>().ScheduleAsync(new TrialEvent("timer"), TimeSpan.FromMilliseconds(100), null, token);
+        await WaitForAsync("timer", token);
+    }
+
+    private async Task UseDeadLettersAsync(CancellationToken token)
+    {
+        await Get<IEventPublisher>().PublishAsync(new TrialEvent("poison"), token);
+        while (await Get<IDeadLetters>().ListAsync(_name, cancellationToken: token) is { Items.Count: 0 })
+        {
+            await Task.Delay(50, token);
+        }
+    }
+
+    private async Task UseRateLimitsAsync(CancellationToken token)
+    {
+        var limit = new FixedWindowLimit
+        {
+            Policy = _name,
+            PermitLimit = 2,
+            Window = TimeSpan.FromDays(1),
+            DecisionTimeout = s_timeout / 3,
+        };
+
+        // Separate limiters share their limit only through Redis. The test uses four limiter keys, so that one Redis call can
+        // contain keys from different cluster slots.
+        var results = await Task.WhenAll(Enumerable.Range(0, 16).Select(RequestAsync));
+        Expect(results.Count(isAcquired => isAcquired) == 8, "The limit was not shared.");
+
+        async Task<bool> RequestAsync(int number)
+        {
+            await using var limiter = Get<IRateLimiters>().Create(limit, $"{number % 4}");
+            using var lease = await limiter.AcquireAsync(1, token);
+            return lease.IsAcquired;
+        }
+    }
+
+    private async Task UseChannelAsync<T>(T message, CancellationToken token)
+        where T : TrialMessage
+    {
+        var channels = Get<IChannels>();
+        await using var subscription = await channels.SubscribeAsync<T>(this, token);
+        await channels.SendAsync(message, token);
+        await WaitForAsync(message.Text, token);
+    }
+
+    private async Task WriteAsync(Durability level, CancellationToken token)
+        => await Get<IRedisStore>().WriteAsync(tx => tx.Set("b", new Counter(1)), new() { Durability = level }, token);
+
+    private async Task TryAsync(
+        string feature,
+        Func<CancellationToken, Task> useAsync,
+        CancellationToken stopping,
+        bool isOptional = false)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        deadline.CancelAfter(s_timeout);
         try
         {
-            await useAsync(bound.Token);
+            await useAsync(deadline.Token);
             _results.Add(new(feature, isOptional, null));
         }
         catch (Exception e) when (!stopping.IsCancellationRequested)
         {
-            _results.Add(new(feature, isOptional, bound.IsCancellationRequested ? $"No result within {s_bound.TotalSeconds} s." : e.Message));
+            var error = deadline.IsCancellationRequested ? $"No result within {s_timeout.TotalSeconds} s." : e.Message;
+            _results.Add(new(feature, isOptional, error));
         }
     }
 
@@ -172,36 +259,36 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.Happened>, IChan
             var cursor = "0";
             do
             {
+                object[] arguments = [cursor, "MATCH", $"*{_name}*", "COUNT", 10_000];
                 var page = await primary.RunAsync(
-                    database => database.ExecuteAsync("SCAN", [cursor, "MATCH", $"*{_name}*", "COUNT", 10_000], CommandFlags.DemandMaster), repeatable: true);
+                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
+                    repeatable: true);
                 cursor = (string)page[0]!;
-                await Task.WhenAll(((RedisKey[])page[1]!)
-                    .Select(key => deployment.RunAsync(key, database => database.KeyDeleteAsync(key), repeatable: true)));
+                foreach (var key in (RedisKey[])page[1]!)
+                {
+                    await deployment.RunAsync(key, database => database.KeyDeleteAsync(key), repeatable: true);
+                }
             }
             while (cursor != "0");
         }
     }
 
-    private Task Arrive(string text)
+    private Task MarkReceived(string text)
     {
-        ArrivalOf(text).TrySetResult();
+        ReceiptOf(text).TrySetResult();
         return Task.CompletedTask;
     }
 
-    private async Task UntilAsync(string text, Task sending, CancellationToken token)
-    {
-        await sending;
-        await ArrivalOf(text).Task.WaitAsync(token);
-    }
+    private Task WaitForAsync(string text, CancellationToken token) => ReceiptOf(text).Task.WaitAsync(token);
 
-    private TaskCompletionSource ArrivalOf(string text)
-        => _arrivals.GetOrAdd(text, _ => new(TaskCreationOptions.RunContinuationsAsynchronously));
+    private TaskCompletionSource ReceiptOf(string text)
+        => _receipts.GetOrAdd(text, _ => new(TaskCreationOptions.RunContinuationsAsynchronously));
 
     internal sealed record Counter(int Value);
 
-    internal sealed record Happened(string Text);
+    internal sealed record TrialEvent(string Text);
 
-    internal record Said(string Text);
+    internal record TrialMessage(string Text);
 
-    internal sealed record SaidInShard(string Text) : Said(Text);
+    internal sealed record ShardedTrialMessage(string Text) : TrialMessage(Text);
 }

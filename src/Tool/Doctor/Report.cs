@@ -12,22 +12,27 @@ internal static class Report
     {
         var width = Rule.All.Max(r => r.Id.Length);
         var indent = new string(' ', width + 10);
-        var errors = findings.Count(f => f.Rule.Severity == Severity.Error);
-        return string.Join('\n',
-        [
-            deployment.Describe(),
-            .. findings.Select(f => $"""
+        List<string> lines = [deployment.Describe()];
+        foreach (var (rule, what, where, fix) in findings)
+        {
+            lines.Add($"""
 
-                {f.Rule.Severity,-8} {f.Rule.Id.PadRight(width)} {f.What}
-                {Wrap(indent, $"at {string.Join(", ", f.Where)}")}
-                {Wrap(indent, f.Rule.Reason)}
-                {indent}-> {f.Cure}
-                """),
-            "",
-            .. deployment.NotExamined.Select(part => $"Not examined: {part}"),
-            findings.Count == 0 ? $"No problems found. {Rule.All.Count} rules were checked."
-                : $"Errors: {errors}, warnings: {findings.Count - errors}. CONFIG SET changes last until a restart. CONFIG REWRITE saves them.",
-        ]);
+                {rule.Severity,-8} {rule.Id.PadRight(width)} {what}
+                {Wrap(indent, $"at {string.Join(", ", where)}")}
+                {Wrap(indent, rule.Reason)}
+                {indent}-> {fix}
+                """);
+        }
+
+        lines.Add("");
+        lines.AddRange(deployment.NotExamined.Select(part => $"Not examined: {part}"));
+
+        var errors = findings.Count(f => f.Rule.Severity == Severity.Error);
+        lines.Add(findings.Count == 0
+            ? $"No problems found. {Rule.All.Count} rules were checked."
+            : $"Errors: {errors}, warnings: {findings.Count - errors}. "
+                + "CONFIG SET changes last until a restart. CONFIG REWRITE saves them.");
+        return string.Join('\n', lines);
     }
 
     /// <summary>Writes the reason and the fix for each rule.</summary>
@@ -36,21 +41,23 @@ internal static class Report
         const string Indent = "         ";
         foreach (var rule in Rule.All)
         {
-            to.WriteLine($"{rule.Severity,-8} {rule.Id}\n{Wrap(Indent, rule.Reason)}\n{Indent}-> {rule.Cure}\n");
+            to.WriteLine($"{rule.Severity,-8} {rule.Id}\n{Wrap(Indent, rule.Reason)}\n{Indent}-> {rule.Fix}\n");
         }
     }
 
     private static string Wrap(string indent, string text)
     {
-        var (lines, length) = (indent, indent.Length);
+        List<string> lines = [""];
         foreach (var word in text.Split(' '))
         {
-            if (length > indent.Length && length + word.Length > Columns)
+            if (lines[^1].Length > 0 && indent.Length + lines[^1].Length + word.Length > Columns)
             {
-                (lines, length) = ($"{lines.TrimEnd()}\n{indent}", indent.Length);
+                lines.Add("");
             }
-            (lines, length) = ($"{lines}{word} ", length + word.Length + 1);
+
+            lines[^1] += $"{word} ";
         }
-        return lines.TrimEnd();
+
+        return string.Join('\n', lines.Select(line => indent + line.TrimEnd()));
     }
 }

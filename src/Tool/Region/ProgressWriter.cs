@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Tool.Region;
 
 /// <summary>Writes an operation's log messages, and writes its progress at most once a second.</summary>
-internal sealed class ProgressWriter(TextWriter to, string unit = "") : IProgress<RegionProgress>, ILogger<RegionOperator>
+internal sealed class ProgressWriter(TextWriter to, string unit) : IProgress<RegionProgress>, ILogger<RegionOperator>
 {
     private long _last = Stopwatch.GetTimestamp();
 
@@ -23,7 +23,11 @@ internal sealed class ProgressWriter(TextWriter to, string unit = "") : IProgres
 
     public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+    public void Log<TState>(
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
         Func<TState, Exception?, string> formatter)
     {
         if (IsEnabled(logLevel))

@@ -6,31 +6,52 @@ namespace AspireRedis.Tool.Region;
 internal static class RegionText
 {
     /// <summary>Returns the reason why the standby region cannot take over; null if it can.</summary>
-    public static string? Missing(RegionStatus status)
-        => status.Missing ?? (status.Regions.FirstOrDefault(r => r.ServersReached < r.Servers) is { } part
-            ? $"only {part.ServersReached} of {part.Servers} servers in {part.Name} respond" : null);
+    public static string? FindProblem(RegionStatus status)
+    {
+        var problem = status.Problem;
+        foreach (var region in status.Regions.Where(r => r.ServersReached < r.Servers))
+        {
+            problem ??= $"only {region.ServersReached} of {region.Servers} servers in {region.Name} respond";
+        }
 
-    public static string Of(RegionStatus status, string? missing) => string.Join('\n',
+        return problem;
+    }
+
+    public static string Of(RegionStatus status, string? problem) => string.Join('\n',
     [
         $"active     {status.ActiveRegion ?? "none"}, epoch {status.Epoch}",
         $"lease      {status.LeaseHolder ?? "no holder"}",
         $"witnesses  {status.WitnessesReady} of {status.Witnesses} ready",
-        .. status.Regions.Select(r => $"{r.Name,-10} {(r.IsActive ? "active" : r.IsInSync ? "standby, in sync" : "standby, not in sync")}, "
-            + $"{(r.IsActive ? "primary" : "main replica")} {r.Head ?? "none"}, "
-            + $"{r.ServersReached} of {r.Servers} servers respond, {r.SentinelsMonitoring} Sentinels monitor it"
-            + (r.IsActive ? "" : $", {Lag(r)}")),
-        missing is null ? "The standby region can take over." : $"The standby region cannot take over: {missing}.",
+        .. status.Regions.Select(LineOf),
+        problem is null ? "The standby region can take over." : $"The standby region cannot take over: {problem}.",
     ]);
 
     /// <summary>Describes the writes that would be lost by promoting the standby region.</summary>
-    public static string ExpectedLoss(RegionReport standby, string active)
-        => standby.LagBytes is { } bytes ? $"{standby.Name} lacks the last {bytes} bytes that {active} wrote."
-            : standby.SilentFor is { } silent
-                ? $"{standby.Name} last received data from {active} {silent.TotalSeconds:0} s ago. Newer writes are lost unless {active} returns."
-            : $"The replication lag of {standby.Name} is unknown.";
+    public static string ExpectedLoss(RegionReport standby, string active) => standby switch
+    {
+        { LagBytes: { } bytes } => $"{standby.Name} lacks the last {bytes} bytes that {active} wrote.",
+        { SilentFor: { } silence } =>
+            $"{standby.Name} last received data from {active} {silence.TotalSeconds:0} s ago. "
+            + $"Newer writes are lost unless {active} returns.",
+        _ => $"The replication lag of {standby.Name} is unknown.",
+    };
 
-    private static string Lag(RegionReport region)
-        => region.LagBytes is { } bytes ? $"{bytes} bytes behind"
-            : region.SilentFor is { } silent ? $"last received data {silent.TotalSeconds:0} s ago"
-            : "lag unknown";
+    private static string LineOf(RegionReport region)
+    {
+        var servers = $"{region.Head ?? "none"}, {region.ServersReached} of {region.Servers} servers respond, "
+            + $"{region.SentinelsMonitoring} Sentinels monitor it";
+        if (region.IsActive)
+        {
+            return $"{region.Name,-10} active, primary {servers}";
+        }
+
+        var sync = region.IsInSync ? "in sync" : "not in sync";
+        var lag = region switch
+        {
+            { LagBytes: { } bytes } => $"{bytes} bytes behind",
+            { SilentFor: { } silence } => $"last received data {silence.TotalSeconds:0} s ago",
+            _ => "lag unknown",
+        };
+        return $"{region.Name,-10} standby, {sync}, main replica {servers}, {lag}";
+    }
 }

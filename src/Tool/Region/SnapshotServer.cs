@@ -27,15 +27,25 @@ internal sealed class SnapshotServer : IAsyncDisposable
         {
             _process = Process.Start(name,
             [
-                "--port", "0", "--unixsocket", Socket, "--unixsocketperm", "700", "--logfile", Log, "--dir", Path.GetDirectoryName(path)!,
-                "--dbfilename", Path.GetFileName(path), "--save", "", "--appendonly", "no", "--daemonize", "no",
+                "--port", "0",
+                "--unixsocket", Socket,
+                "--unixsocketperm", "700",
+                "--logfile", Log,
+                "--dir", Path.GetDirectoryName(path)!,
+                "--dbfilename", Path.GetFileName(path),
+                "--save", "",
+                "--appendonly", "no",
+                "--daemonize", "no",
             ]);
         }
         catch (Win32Exception e)
         {
             _directory.Delete(recursive: true);
             throw new RegionException(
-                $"Cannot start '{name}', which reads the backup: {e.Message}. Set REDIS_SERVER to the path of redis-server.", false, e);
+                $"Cannot start '{name}', which reads the backup: {e.Message}. "
+                + "Set REDIS_SERVER to the path of redis-server.",
+                isChanged: false,
+                e);
         }
     }
 
@@ -47,17 +57,20 @@ internal sealed class SnapshotServer : IAsyncDisposable
     /// <exception cref="RegionException">The server cannot load the backup.</exception>
     public async Task<NodeLink> LoadAsync(CancellationToken cancellationToken)
     {
-        var began = Stopwatch.GetTimestamp();
-        while (!_process.HasExited && Stopwatch.GetElapsedTime(began) < s_loadTimeout)
+        var started = Stopwatch.GetTimestamp();
+        while (!_process.HasExited && Stopwatch.GetElapsedTime(started) < s_loadTimeout)
         {
             // This command fails while the server is loading.
             if (await _link.TryAsync(cancellationToken, ["DBSIZE"]) is not null)
             {
                 return _link;
             }
+
             await Task.Delay(s_pollInterval, cancellationToken);
         }
-        throw new RegionException($"redis-server cannot load the backup: {(File.Exists(Log) ? File.ReadLines(Log).LastOrDefault() : null)}");
+
+        var reason = File.Exists(Log) ? File.ReadLines(Log).LastOrDefault() : null;
+        throw new RegionException($"redis-server cannot load the backup: {reason}");
     }
 
     public async ValueTask DisposeAsync()

@@ -13,7 +13,9 @@ internal static class CommandExtensions
 
     private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
     {
-        WriteIndented = true, Converters = { new JsonStringEnumConverter() }, Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+        WriteIndented = true,
+        Converters = { new JsonStringEnumConverter() },
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
     /// <summary>Rejects unknown options. By default, the parser treats an unknown option as the argument's value.</summary>
@@ -62,6 +64,7 @@ internal static class CommandExtensions
                 {
                     parse.Write(new { Error = message, Changed = exitCode == ExitCode.Incomplete }, "");
                 }
+
                 return exitCode;
             }
         });
@@ -70,5 +73,8 @@ internal static class CommandExtensions
 
     /// <summary>Writes a result as JSON if the user has requested it; otherwise, as text.</summary>
     public static void Write(this ParseResult parse, object result, string text)
-        => parse.InvocationConfiguration.Output.WriteLine(parse.GetValue<bool>(Json) ? JsonSerializer.Serialize(result, s_json) : text);
+    {
+        var output = parse.GetValue<bool>(Json) ? JsonSerializer.Serialize(result, s_json) : text;
+        parse.InvocationConfiguration.Output.WriteLine(output);
+    }
 }

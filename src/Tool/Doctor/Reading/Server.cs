@@ -1,3 +1,4 @@
+using System.Globalization;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 
@@ -14,12 +15,21 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <param name="Clock">
 /// The difference between the server's clock and the local clock. The error is at most half of <paramref name="RoundTrip"/>.
 /// </param>
-/// <param name="Almighty">The services that connect as a user with all permissions, each with the name of the user.</param>
-/// <param name="Refusals">The permissions that users recently needed but did not have.</param>
+/// <param name="UnrestrictedServices">The services that connect as a user with all permissions, each with the name of the user.</param>
+/// <param name="MissingPermissions">The permissions that users recently needed but did not have.</param>
 /// <param name="Machine">The state of the server's machine; null for a remote machine.</param>
-internal sealed record Server(string Address, bool IsLocal, bool IsEncrypted, bool IsOpen, NodeFields Info,
-    IReadOnlyDictionary<string, string> Settings, TimeSpan RoundTrip, TimeSpan Clock, IReadOnlyList<string> Almighty,
-    IReadOnlyList<Refusal> Refusals, Machine? Machine)
+internal sealed record Server(
+    string Address,
+    bool IsLocal,
+    bool IsEncrypted,
+    bool IsOpen,
+    NodeFields Info,
+    IReadOnlyDictionary<string, string> Settings,
+    TimeSpan RoundTrip,
+    TimeSpan Clock,
+    IReadOnlyList<string> UnrestrictedServices,
+    IReadOnlyList<MissingPermission> MissingPermissions,
+    Machine? Machine)
 {
     public bool IsPrimary => Info.Find("role") != "slave";
 
@@ -33,23 +43,64 @@ internal sealed record Server(string Address, bool IsLocal, bool IsEncrypted, bo
     public string Product => Info.Find("valkey_version") is { } valkey ? $"Valkey {valkey}" : $"Redis {Version}";
 
     /// <summary>Gets a value indicating whether the server accepts only local clients.</summary>
-    public bool ListensToLoopbackOnly => Settings.TryGetValue("bind", out var bind)
-        ? bind.Split(' ', StringSplitOptions.RemoveEmptyEntries) is { Length: > 0 } addresses
-            && addresses.All(a => a.TrimStart('-') is "::1" or "localhost" || a.TrimStart('-').StartsWith("127.", StringComparison.Ordinal))
-        : IsLocal;
+    public bool ListensToLoopbackOnly
+    {
+        get
+        {
+            if (Setting("bind") is not { } bind)
+            {
+                return IsLocal;
+            }
+
+            var addresses = bind.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+            return addresses.Length > 0 && addresses.All(address => IsLoopback(address.TrimStart('-')));
+        }
+    }
+
+    /// <summary>Gets the problems that the health checks of the services would report.</summary>
+    public IEnumerable<ServerProblem> Problems
+    {
+        get
+        {
+            var reading = new ServerReading(node: null, Info, before: null, DateTimeOffset.UtcNow)
+            {
+                FreeDisk = Machine?.Disk?.Free,
+            };
+            var limits = new ServerHealthOptions
+            {
+                MinFreeDisk = 0,
+                RequireAppendOnlyFile = !IsManaged,
+            };
+            return ServerRules.Check(reading, limits);
+        }
+    }
+
+    /// <summary>Returns a setting; null if unknown.</summary>
+    public string? Setting(string name) => Settings.GetValueOrDefault(name);
 
     /// <summary>Returns a setting as a number; null if unknown.</summary>
     public long? Number(string setting) => new NodeFields(Settings).FindNumber(setting);
 
     /// <summary>Returns a field of <c>INFO</c> as a number; null if missing.</summary>
     public long? Measure(string field) => Info.FindNumber(field);
+
+    /// <summary>Returns the hard limit for the output buffers of a class of clients; 0 for no limit, null if unknown.</summary>
+    public long? BufferLimit(params string[] classNames)
+    {
+        // Example: "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"
+        var words = Setting("client-output-buffer-limit")?.Split(' ') ?? [];
+        var limits = words.Chunk(4).FirstOrDefault(entry => classNames.Contains(entry[0]));
+        return limits is [_, var hard, ..] ? long.Parse(hard, CultureInfo.InvariantCulture) : null;
+    }
+
+    private static bool IsLoopback(string address)
+        => address is "::1" or "localhost" || address.StartsWith("127.", StringComparison.Ordinal);
 }
 
 /// <summary>A permission that a user needed but did not have.</summary>
 /// <param name="User">The name of the user.</param>
-/// <param name="What">The <c>ACL SETUSER</c> rule that grants the permission.</param>
-/// <param name="Count">The number of rejected commands.</param>
-internal sealed record Refusal(string User, string What, long Count);
+/// <param name="Rule">The <c>ACL SETUSER</c> rule that grants the permission.</param>
+internal sealed record MissingPermission(string User, string Rule);
 
 /// <summary>The machine that a server runs on.</summary>
 /// <param name="HasHugePages">Whether the server uses transparent huge pages.</param>
@@ -64,20 +115,13 @@ internal sealed record Machine(bool HasHugePages, int Overcommit, DiskSpace? Dis
 /// <param name="Quorum">The number of Sentinels that must consider the primary down.</param>
 /// <param name="DownAfter">The time after which the Sentinel considers an unresponsive primary down.</param>
 /// <param name="Known">The number of Sentinels that this one knows, including itself.</param>
-/// <param name="Refusal">The reason why a failover is currently impossible; null if it is possible.</param>
+/// <param name="FailoverObstacle">The reason why a failover is currently impossible; null if it is possible.</param>
 internal sealed record Sentinel(
-    string Address, bool IsLocal, bool IsOpen, int Quorum, TimeSpan DownAfter, int Known, string? Refusal);
+    string Address,
+    bool IsLocal,
+    bool IsOpen,
+    int Quorum,
+    TimeSpan DownAfter,
+    int Known,
+    string? FailoverObstacle);
 
-/// <summary>The state of a stream.</summary>
-/// <param name="Key">The key of the stream.</param>
-/// <param name="Length">The number of entries.</param>
-/// <param name="Added">The number of entries that were ever added.</param>
-/// <param name="Age">The age of the oldest entry.</param>
-/// <param name="Groups">The consumer groups.</param>
-internal sealed record StreamState(string Key, long Length, long Added, TimeSpan Age, IReadOnlyList<GroupState> Groups);
-
-/// <summary>The state of a consumer group.</summary>
-/// <param name="Name">The name of the group.</param>
-/// <param name="Waiting">The number of unprocessed entries; null if unknown.</param>
-/// <param name="SilentFor">The time since a consumer was last active; null if the group has no consumers.</param>
-internal sealed record GroupState(string Name, long? Waiting, TimeSpan? SilentFor);

@@ -7,85 +7,146 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <summary>Reads the state of one server.</summary>
 internal static class ServerReader
 {
-    private const int Trips = 5;
+    private const int RoundTrips = 5;
 
     // Reads only these settings, because others contain passwords.
     private static readonly string[] s_settings =
     [
-        "appendfsync", "appendonly", "bind", "client-output-buffer-limit", "cluster-require-full-coverage", "maxmemory", "maxmemory-policy",
-        "min-replicas-to-write", "repl-backlog-size", "repl-diskless-sync-delay", "replica-priority", "save", "tcp-keepalive", "timeout",
+        "appendfsync",
+        "bind",
+        "client-output-buffer-limit",
+        "cluster-require-full-coverage",
+        "maxmemory",
+        "min-replicas-to-write",
+        "repl-backlog-size",
+        "repl-diskless-sync-delay",
+        "tcp-keepalive",
+        "timeout",
     ];
 
-    // StackExchange.Redis tries these commands when it connects, but works without them (docs/security.md).
-    private static readonly string[] s_dispensable =
+    // StackExchange.Redis tries these commands and keys when it connects, but works without them (docs/security.md).
+    private static readonly string[] s_optional =
         ["config", "info", "cluster", "command", "client", "__Booksleeve_TieBreak", "__Booksleeve_MasterChanged"];
 
-    public static async Task<Server> ReadAsync(Visit node, bool isEncrypted, CancellationToken cancellationToken)
+    public static async Task<Server> ReadAsync(NodeSession node, bool isEncrypted, CancellationToken cancellationToken)
     {
         var info = NodeFields.OfInfo((string)(await node.Link.ExecuteAsync(cancellationToken, "INFO"))!);
         var settings = Replies.Texts(await node.TryAsync(cancellationToken, ["CONFIG", "GET", .. s_settings]));
         // Vendors remove CONFIG, or let it report only a few settings.
         var isManaged = settings.Count == 0 && !node.LacksPermission;
-        var (roundTrip, clock) = await TimeAsync(node, cancellationToken);
-        return new Server(node.Link.Name, node.IsLocal, isEncrypted, node.IsOpen, info, settings, roundTrip, clock,
-            await AlmightyAsync(node, cancellationToken), await RefusalsAsync(node, cancellationToken),
+        var (roundTrip, clock) = await MeasureTimeAsync(node, cancellationToken);
+        return new Server(
+            node.Link.Name,
+            node.IsLocal,
+            isEncrypted,
+            node.IsOpen,
+            info,
+            settings,
+            roundTrip,
+            clock,
+            await FindUnrestrictedServicesAsync(node, cancellationToken),
+            await FindMissingPermissionsAsync(node, cancellationToken),
             node.IsLocal && !isManaged && info.Find("process_id") is { } id ? MachineOf(id) : null)
-        { IsManaged = isManaged };
+        {
+            IsManaged = isManaged,
+        };
     }
 
-    private static async Task<(TimeSpan RoundTrip, TimeSpan Clock)> TimeAsync(Visit node, CancellationToken cancellationToken)
+    private static async Task<(TimeSpan RoundTrip, TimeSpan Clock)> MeasureTimeAsync(
+        NodeSession node,
+        CancellationToken cancellationToken)
     {
-        var (best, clock) = (TimeSpan.MaxValue, TimeSpan.Zero);
-        for (var i = 0; i < Trips; i++)
+        var shortest = TimeSpan.MaxValue;
+        var clockOffset = TimeSpan.Zero;
+        for (var i = 0; i < RoundTrips; i++)
         {
-            var before = DateTimeOffset.UtcNow;
-            if (Replies.Items(await node.TryAsync(cancellationToken, "TIME")) is not [string seconds, string microseconds])
+            var sent = DateTimeOffset.UtcNow;
+            if (await node.TryAsync(cancellationToken, "TIME") is not (object?[] and [string seconds, string micros]))
             {
-                return (TimeSpan.Zero, TimeSpan.Zero);
+                return default;
             }
-            var after = DateTimeOffset.UtcNow;
-            if (after - before < best)
+
+            var roundTrip = DateTimeOffset.UtcNow - sent;
+            if (roundTrip < shortest)
             {
-                best = after - before;
-                var there = DateTimeOffset.UnixEpoch.AddSeconds(long.Parse(seconds, CultureInfo.InvariantCulture))
-                    .AddMicroseconds(long.Parse(microseconds, CultureInfo.InvariantCulture));
-                clock = there - before - (best / 2);
+                var serverTime = DateTimeOffset.UnixEpoch
+                    .AddSeconds(long.Parse(seconds, CultureInfo.InvariantCulture))
+                    .AddMicroseconds(long.Parse(micros, CultureInfo.InvariantCulture));
+                shortest = roundTrip;
+                clockOffset = serverTime - sent - (roundTrip / 2);
             }
         }
-        return (best, clock);
+
+        return (shortest, clockOffset);
     }
 
-    /// <summary>Returns the services that connect as a user with all permissions. Only services give their connections a name.</summary>
-    private static async Task<IReadOnlyList<string>> AlmightyAsync(Visit node, CancellationToken cancellationToken)
+    /// <summary>Returns the services that connect as a user with all permissions.</summary>
+    private static async Task<List<string>> FindUnrestrictedServicesAsync(
+        NodeSession node,
+        CancellationToken cancellationToken)
     {
-        var clients = ((string?)await node.TryAsync(cancellationToken, "CLIENT", "LIST") ?? "").Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(line => line.Split(' ').Select(f => f.Split('=', 2)).Where(f => f.Length == 2)
-                .DistinctBy(f => f[0]).ToDictionary(f => f[0], f => f[1], StringComparer.Ordinal));
-        var users = clients
-            .Where(c => c.GetValueOrDefault("name") is { Length: > 0 } name && name != Visit.ClientName
-                && !name.StartsWith("sentinel-", StringComparison.Ordinal))
-            .GroupBy(c => c.GetValueOrDefault("user", "default"), c => c["name"].Split(':')[0], StringComparer.Ordinal);
-        List<string> almighty = [];
-        foreach (var user in users)
+        var clients = (string?)await node.TryAsync(cancellationToken, "CLIENT", "LIST") ?? "";
+        var servicesByUser = clients
+            .Split('\n')
+            .Where(client => IsService(FieldOf(client, "name")))
+            .GroupBy(client => FieldOf(client, "user") ?? "default", client => FieldOf(client, "name")!.Split(':')[0]);
+
+        List<string> unrestricted = [];
+        foreach (var services in servicesByUser)
         {
             // DRYRUN checks the permission without running the command.
-            if (await node.TryAsync(cancellationToken, "ACL", "DRYRUN", user.Key, "FLUSHALL") is "OK")
+            if (await node.TryAsync(cancellationToken, "ACL", "DRYRUN", services.Key, "FLUSHALL") is "OK")
             {
-                almighty.Add($"{string.Join(", ", user.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal))} as {user.Key}");
+                var names = services.Distinct().Order(StringComparer.Ordinal);
+                unrestricted.Add($"{string.Join(", ", names)} as {services.Key}");
             }
         }
-        return almighty;
+
+        return unrestricted;
     }
 
-    private static async Task<IReadOnlyList<Refusal>> RefusalsAsync(Visit node, CancellationToken cancellationToken)
-        => [.. Replies.Items(await node.TryAsync(cancellationToken, "ACL", "LOG")).Select(Replies.Fields)
-            .Where(entry => entry["reason"] is "command" or "key" or "channel"
-                && !s_dispensable.Contains(((string)entry["object"]!).Split('|')[0], StringComparer.OrdinalIgnoreCase)
-                // In a cluster, StackExchange.Redis tries to write a key of random bytes to find out whether a node is a replica.
-                && !((string)entry["object"]!).Any(c => !char.IsAscii(c) || char.IsControl(c))
-                && !((string)entry["client-info"]!).Contains($" name={Visit.ClientName} ", StringComparison.Ordinal))
-            .GroupBy(entry => ((string)entry["username"]!, entry["reason"] switch { "command" => "+", "key" => "~", _ => "&" } + entry["object"]))
-            .Select(g => new Refusal(g.Key.Item1, g.Key.Item2, g.Sum(entry => (long)entry["count"]!)))];
+    /// <summary>Returns a field from a line of <c>CLIENT LIST</c>; null if it is missing.</summary>
+    private static string? FieldOf(string client, string name)
+    {
+        var prefix = $"{name}=";
+        var field = client.Split(' ').FirstOrDefault(text => text.StartsWith(prefix, StringComparison.Ordinal));
+        return field?[prefix.Length..];
+    }
+
+    // Apart from Sentinels and this tool, only services give their connections a name.
+    private static bool IsService(string? clientName)
+        => clientName is not (null or "" or NodeSession.ClientName)
+            && !clientName.StartsWith("sentinel-", StringComparison.Ordinal);
+
+    private static async Task<List<MissingPermission>> FindMissingPermissionsAsync(
+        NodeSession node,
+        CancellationToken cancellationToken)
+    {
+        var log = await node.TryAsync(cancellationToken, "ACL", "LOG");
+        var permissions = new HashSet<MissingPermission>();
+        foreach (var entry in Replies.Items(log).Select(Replies.Texts))
+        {
+            var prefix = entry["reason"] switch
+            {
+                "command" => "+",
+                "key" => "~",
+                "channel" => "&",
+                _ => null,
+            };
+            var isOwn = FieldOf(entry["client-info"], "name") == NodeSession.ClientName;
+            if (prefix is not null && !isOwn && !IsOptional(entry["object"]))
+            {
+                permissions.Add(new MissingPermission(entry["username"], prefix + entry["object"]));
+            }
+        }
+
+        return [.. permissions];
+    }
+
+    // In a cluster, StackExchange.Redis also tries to write a key of random bytes to find out whether a node is a replica.
+    private static bool IsOptional(string name)
+        => s_optional.Contains(name.Split('|')[0], StringComparer.OrdinalIgnoreCase)
+            || name.Any(c => !char.IsAscii(c) || char.IsControl(c));
 
     /// <summary>Returns the state of the server's machine; null if the server is remote or in a container.</summary>
     private static Machine? MachineOf(string processId)
@@ -96,11 +157,14 @@ internal static class ServerReader
             {
                 return null;
             }
+
             // By default, a Redis server disables huge pages for its own process.
-            var isExempt = File.ReadLines($"/proc/{processId}/status").Any(l => l.StartsWith("THP_enabled:", StringComparison.Ordinal) && l.EndsWith('0'));
+            var isExempt = File.ReadLines($"/proc/{processId}/status").Contains("THP_enabled:\t0");
+            var hugePages = File.ReadAllText("/sys/kernel/mm/transparent_hugepage/enabled");
+            var overcommit = File.ReadAllText("/proc/sys/vm/overcommit_memory");
             return new Machine(
-                !isExempt && File.ReadAllText("/sys/kernel/mm/transparent_hugepage/enabled").Contains("[always]", StringComparison.Ordinal),
-                int.Parse(File.ReadAllText("/proc/sys/vm/overcommit_memory"), CultureInfo.InvariantCulture),
+                HasHugePages: !isExempt && hugePages.Contains("[always]", StringComparison.Ordinal),
+                int.Parse(overcommit, CultureInfo.InvariantCulture),
                 LocalServer.DiskOf(processId));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination;
 using AspireRedis.Tool.Doctor.Reading;
 
 namespace AspireRedis.Tool.Doctor.Rules;
@@ -16,35 +17,72 @@ internal enum Severity
 /// <param name="Id">The identifier for scripts and documentation.</param>
 /// <param name="Severity">The severity of the problem.</param>
 /// <param name="Reason">The effect of the problem.</param>
-/// <param name="Cure">The fix. <c>SERVICE</c> is a placeholder for the service name in Sentinel.</param>
-/// <param name="Look">Returns each occurrence of the problem.</param>
-internal sealed record Rule(string Id, Severity Severity, string Reason, string Cure, Func<Deployment, IEnumerable<Fault>> Look)
+/// <param name="Fix">The fix. <c>SERVICE</c> is a placeholder for the service name in Sentinel.</param>
+/// <param name="Find">Returns each occurrence of the problem.</param>
+internal sealed record Rule(
+    string Id,
+    Severity Severity,
+    string Reason,
+    string Fix,
+    Func<Deployment, IEnumerable<Fault>> Find)
 {
     /// <summary>Gets all rules, in the order of the report.</summary>
     public static IReadOnlyList<Rule> All { get; } =
     [
-        .. MemoryRules.All, .. PersistenceRules.All, .. ReplicationRules.All, .. SentinelRules.All, .. ClusterRules.All, .. AccessRules.All,
-        .. ServerRules.All, .. StreamRules.All,
+        .. MemoryRules.All,
+        .. PersistenceRules.All,
+        .. ReplicationRules.All,
+        .. SentinelRules.All,
+        .. ClusterRules.All,
+        .. AccessRules.All,
+        .. GeneralRules.All,
     ];
 
     /// <summary>
     /// Applies all rules and returns the findings, errors first. If several nodes have the same problem, they share a finding.
     /// </summary>
     public static IReadOnlyList<Finding> Examine(Deployment deployment)
-        => [.. All.SelectMany(rule => rule.Look(deployment).GroupBy(fault => fault.What, fault => fault.Where)
-            .Select(same => new Finding(rule, same.Key, [.. same],
-                rule.Cure.Replace("SERVICE", deployment.Service ?? "SERVICE", StringComparison.Ordinal))))
-            .OrderByDescending(finding => finding.Rule.Severity)];
+    {
+        List<Finding> findings = [];
+        foreach (var rule in All.OrderByDescending(rule => rule.Severity))
+        {
+            var fix = rule.Fix.Replace("SERVICE", deployment.Service ?? "SERVICE", StringComparison.Ordinal);
+            foreach (var places in rule.Find(deployment).GroupBy(fault => fault.What, fault => fault.Where))
+            {
+                findings.Add(new Finding(rule, places.Key, [.. places], fix));
+            }
+        }
+
+        return findings;
+    }
+
+    /// <summary>Returns a search for the servers that meet a condition.</summary>
+    public static Func<Deployment, IEnumerable<Fault>> Servers(Func<Server, bool> when, Func<Server, string> describe)
+        => deployment => deployment.Servers.Where(when).Select(server => new Fault(server.Address, describe(server)));
+
+    /// <summary>Returns a search for the Sentinels that meet a condition.</summary>
+    public static Func<Deployment, IEnumerable<Fault>> Sentinels(
+        Func<Sentinel, bool> when,
+        Func<Sentinel, string> describe)
+        => deployment => deployment.Sentinels.Where(when).Select(node => new Fault(node.Address, describe(node)));
+
+    /// <summary>Returns a search that applies one of the rules that the services and the AppHost also use.</summary>
+    public static Func<Deployment, IEnumerable<Fault>> Shared(ServerRule rule)
+        => deployment =>
+            from server in deployment.Servers
+            from problem in server.Problems
+            where problem.Rule == rule
+            select new Fault(server.Address, $"it {problem.Description}");
 }
 
 /// <summary>One occurrence of a problem.</summary>
-/// <param name="Where">The node, stream or setting.</param>
+/// <param name="Where">The node or setting.</param>
 /// <param name="What">A description of the problem.</param>
 internal sealed record Fault(string Where, string What);
 
 /// <summary>A problem with all its occurrences.</summary>
 /// <param name="Rule">The rule that found the problem.</param>
 /// <param name="What">A description of the problem.</param>
-/// <param name="Where">The nodes, streams or settings.</param>
-/// <param name="Cure">The fix.</param>
-internal sealed record Finding(Rule Rule, string What, IReadOnlyList<string> Where, string Cure);
+/// <param name="Where">The nodes or settings.</param>
+/// <param name="Fix">The fix.</param>
+internal sealed record Finding(Rule Rule, string What, IReadOnlyList<string> Where, string Fix);

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace AspireRedis.Tool.Doctor.Rules;
 
 /// <summary>Formats sizes and durations.</summary>
@@ -7,11 +5,12 @@ internal static class Size
 {
     public const long Megabyte = 1024 * 1024;
 
-    public static string Of(long bytes) => bytes >= 1024 * Megabyte
-        ? string.Create(CultureInfo.InvariantCulture, $"{bytes / (1024.0 * Megabyte):0.#} GB")
-        : string.Create(CultureInfo.InvariantCulture, $"{bytes / (double)Megabyte:0.#} MB");
+    public static string Of(long? bytes)
+    {
+        var megabytes = bytes / (double)Megabyte;
+        return megabytes >= 1024 ? $"{megabytes / 1024:0.#} GB" : $"{megabytes:0.#} MB";
+    }
 
-    public static string Of(TimeSpan time) => time.TotalSeconds >= 1
-        ? string.Create(CultureInfo.InvariantCulture, $"{time.TotalSeconds:0.#} s")
-        : string.Create(CultureInfo.InvariantCulture, $"{time.TotalMilliseconds:0.#} ms");
+    public static string Of(TimeSpan time)
+        => time.TotalSeconds >= 1 ? $"{time.TotalSeconds:0.#} s" : $"{time.TotalMilliseconds:0.#} ms";
 }

@@ -8,8 +8,8 @@ namespace AspireRedis.Tool.Doctor.Reading;
 /// <param name="Link">The client for the node.</param>
 /// <param name="IsLocal">Whether the node is on this machine.</param>
 /// <param name="IsOpen">Whether the node accepts clients without a password.</param>
-/// <param name="Refused">Receives the commands that the node rejects.</param>
-internal sealed record Visit(NodeLink Link, bool IsLocal, bool IsOpen, ICollection<string> Refused)
+/// <param name="Rejections">Receives the commands that the node rejects.</param>
+internal sealed record NodeSession(NodeLink Link, bool IsLocal, bool IsOpen, ICollection<string> Rejections)
 {
     /// <summary>The client name of this tool's connections.</summary>
     public const string ClientName = "doctor";
@@ -28,8 +28,8 @@ internal sealed record Visit(NodeLink Link, bool IsLocal, bool IsOpen, ICollecti
         {
             LacksPermission = e.Kind == RedisErrorKind.NoPermission;
             // The error code is enough, because the full message is long.
-            var name = string.Join(' ', command.Take(command[0] is "SCAN" ? 1 : 2));
-            Refused.Add($"{Link.Name} rejects {name}: {e.Message.Split(' ', 2)[0]}");
+            var name = string.Join(' ', command.Take(2));
+            Rejections.Add($"{Link.Name} rejects {name}: {e.Message.Split(' ', 2)[0]}");
             return null;
         }
     }

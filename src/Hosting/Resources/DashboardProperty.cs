@@ -1,0 +1,52 @@
+using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination.Connection;
+using AspireRedis.Topology;
+
+namespace AspireRedis.Hosting.Resources;
+
+/// <summary>Creates the resource properties that the dashboard shows.</summary>
+internal static class DashboardProperty
+{
+    public const string Role = "redis.role";
+    public const string Primary = "redis.primary";
+    public const string Frozen = "redis.frozen";
+    public const string CutOff = "redis.cut_off";
+
+    /// <summary>Creates a property that the dashboard shows by default.</summary>
+    public static ResourcePropertySnapshot Highlighted(string name, string display, object? value)
+        => new(name, value) { DisplayName = display, IsHighlighted = true };
+
+    /// <summary>Creates the property with a replica's lag, as its primary measures it.</summary>
+    public static ResourcePropertySnapshot Lag(RedisNode? replica, IEnumerable<ReplicaInfo> measured)
+    {
+        var info = measured.FirstOrDefault(r => Equals(r.Node, replica?.Address.EndPoint));
+        var text = info is null ? "unknown" : $"{info.LagBytes} bytes, acknowledged {info.Lag.TotalSeconds:0} s ago";
+        return Highlighted("redis.lag", "Lag", text);
+    }
+
+    /// <summary>Returns slots in Redis format, such as <c>0-5460,5462</c>.</summary>
+    public static string Text(IReadOnlyList<RedisSlotRange> slots) => string.Join(',', slots);
+
+    /// <summary>Adds properties to a snapshot, and replaces those with the same names.</summary>
+    public static CustomResourceSnapshot With(
+        this CustomResourceSnapshot snapshot,
+        params ResourcePropertySnapshot[] properties)
+    {
+        var others = snapshot.Properties.ExceptBy(properties.Select(p => p.Name), p => p.Name);
+        return snapshot with { Properties = [.. others, .. properties] };
+    }
+
+    /// <summary>Returns the value of a property; null if the snapshot does not have it.</summary>
+    public static object? Find(this CustomResourceSnapshot snapshot, string name)
+        => snapshot.Properties.FirstOrDefault(p => p.Name == name)?.Value;
+
+    /// <summary>Returns true if a resource is running or frozen. Aspire shows frozen containers as paused after a while.</summary>
+    public static bool IsRunning(this CustomResourceSnapshot snapshot) => snapshot.State?.Text is "Running" or "Paused";
+
+    public static ResourcePropertySnapshot FrozenFlag(bool isFrozen) => Flag(Frozen, "Frozen", isFrozen);
+
+    public static ResourcePropertySnapshot CutOffFlag(bool isCutOff) => Flag(CutOff, "Cut off", isCutOff);
+
+    public static ResourcePropertySnapshot Flag(string name, string display, bool value)
+        => new(name, value) { DisplayName = display };
+}
