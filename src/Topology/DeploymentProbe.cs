@@ -62,6 +62,12 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
     /// <summary>Reads the state of one node.</summary>
     protected abstract Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token);
 
+    protected static async Task<ServerReading> ReadServerAsync(NodeLink link, CancellationToken token)
+    {
+        var info = await link.ExecuteAsync(token, "INFO");
+        return new ServerReading(link.Node, NodeFields.OfInfo((string)info!), before: null, DateTimeOffset.UtcNow);
+    }
+
     protected NodeLink LinkTo(RedisNode node, TimeSpan? timeout = null)
         => AddressOf(node).Link(layout.Login, layout.Tls, timeout);
 

@@ -200,15 +200,14 @@ internal sealed class RedisClusterControl(
 
     protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token)
     {
-        var replies = await link.PipelineAsync(
-            token, ["INFO", "replication"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]);
-        var server = ReplicationInfo.Parse((string)replies[0]!);
+        var server = await ReadServerAsync(link, token);
+        var replies = await link.PipelineAsync(token, ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]);
         return new RedisNodeReport
         {
-            Server = server,
-            ReplicasInSync = server.InSync.Count,
-            Cluster = ClusterView.Parse((string)replies[1]!, node.Address.EndPoint),
-            IsClusterOk = NodeFields.OfInfo((string)replies[2]!).Find("cluster_state") == "ok",
+            Reading = server,
+            ReplicasInSync = server.Replication.InSync.Count,
+            Cluster = ClusterView.Parse((string)replies[0]!, node.Address.EndPoint),
+            IsClusterOk = NodeFields.OfInfo((string)replies[1]!).Find("cluster_state") == "ok",
         };
     }
 

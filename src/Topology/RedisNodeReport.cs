@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Topology;
@@ -7,7 +8,9 @@ namespace AspireRedis.Topology;
 internal sealed record RedisNodeReport
 {
     /// <summary>Gets the state of a server or a lock node; null for a Sentinel.</summary>
-    public ReplicationInfo? Server { get; init; }
+    public ServerReading? Reading { get; init; }
+
+    public ReplicationInfo? Server => Reading?.Replication;
 
     /// <summary>Gets the report of a Sentinel that monitors a primary; otherwise, null.</summary>
     public SentinelView? Sentinel { get; init; }

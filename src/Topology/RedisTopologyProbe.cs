@@ -108,11 +108,11 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
             await link.ExecuteAsync(token, "PING");
         }
 
-        var server = await ReplicationInfo.ReadAsync(link, token);
+        var server = await ReadServerAsync(link, token);
         return new RedisNodeReport
         {
-            Server = server,
-            ReplicasInSync = server.InSync.Count(replica => IsOwn(replica.Node)),
+            Reading = server,
+            ReplicasInSync = server.Replication.InSync.Count(replica => IsOwn(replica.Node)),
         };
     }
 

@@ -11,8 +11,21 @@ internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHea
 {
     private const int MaxProblems = 10;
 
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
-        => Task.FromResult(region.IsStandby ? HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.")
-            : alarms.Problems is { Count: > 0 } problems ? HealthCheckResult.Degraded(string.Join(' ', problems.Take(MaxProblems)))
-            : HealthCheckResult.Healthy());
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
+        => Task.FromResult(Check());
+
+    private HealthCheckResult Check()
+    {
+        if (region.IsStandby)
+        {
+            return HealthCheckResult.Healthy("This region is a standby, so it runs no jobs.");
+        }
+
+        var problems = alarms.Problems;
+        return problems.Count == 0
+            ? HealthCheckResult.Healthy()
+            : HealthCheckResult.Degraded(string.Join(' ', problems.Take(MaxProblems)));
+    }
 }

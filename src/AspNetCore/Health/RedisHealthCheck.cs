@@ -12,7 +12,9 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(2);
 
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(context);
         HealthCheckResult Failed(string reason, Dictionary<string, object>? data = null)
@@ -24,6 +26,7 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
             // more.
             return HealthCheckResult.Healthy("This region is a standby.");
         }
+
         // Sends the commands directly to the primary. RedisDeployment would wait until a failover has ended, and hide the failover from
         // this check.
         var primary = deployment.Primaries[0];
@@ -42,38 +45,23 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
         var data = new Dictionary<string, object> { ["node"] = node };
         try
         {
-            var capabilities = await primary.CapabilitiesAsync(cancellationToken).WaitAsync(s_timeout, clock, cancellationToken)
+            var capabilities = await primary.CapabilitiesAsync(cancellationToken)
+                .WaitAsync(s_timeout, clock, cancellationToken)
                 .ConfigureAwait(false);
             if (!capabilities.HasRole)
             {
                 await server.PingAsync().WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
                 return HealthCheckResult.Healthy($"{node} responds.", data);
             }
-            // A node replies to ROLE in every state. PING fails if the node does not accept commands (LOADING, MISCONF).
-            var ping = server.PingAsync();
-            var role = server.RoleAsync();
-            var follower = primary.Follower is { Primary: not null } following ? following : null;
-            await Task.WhenAll(ping, role).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
-            data["role"] = (await role.ConfigureAwait(false)).Value;
-            if (await role.ConfigureAwait(false) is not Role.Master master)
+
+            var role = await ReadRoleAsync(server, cancellationToken).ConfigureAwait(false);
+            data["role"] = role.Value;
+            if (role is not Role.Master master)
             {
-                return Failed($"{node} is no longer the primary: its role is {data["role"]}.", data);
+                return Failed($"{node} is no longer the primary: its role is {role.Value}.", data);
             }
-            var replicas = master.Replicas?.Count ?? 0;
-            data["replicas"] = replicas;
-            if (follower is null)
-            {
-                return HealthCheckResult.Healthy($"{node} is the primary, with {replicas} replicas.", data);
-            }
-            data["sentinels"] = follower.ReachableSentinels;
-            var hasQuorum = follower.HasQuorum() == true;
-            data["quorum"] = hasQuorum;
-            return replicas == 0 ? HealthCheckResult.Degraded($"{node} is the primary and has no replica.", data: data)
-                : !hasQuorum
-                ? HealthCheckResult.Degraded($"{node} is the primary, but a failover is impossible: the Sentinels have no quorum or are "
-                    + "in TILT mode, or all replicas have priority 0.", data: data)
-                : HealthCheckResult.Healthy(
-                    $"{node} is the primary, with {replicas} replicas and {follower.ReachableSentinels} Sentinels.", data);
+
+            return CheckFailover(primary, node, master.Replicas?.Count ?? 0, data);
         }
         catch (RedisServerException e)
         {
@@ -84,5 +72,47 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
         {
             return Failed($"{node} did not respond within {s_timeout.TotalSeconds:0} s.", data);
         }
+    }
+
+    private static HealthCheckResult CheckFailover(
+        RedisPrimary primary,
+        string node,
+        int replicas,
+        Dictionary<string, object> data)
+    {
+        data["replicas"] = replicas;
+        if (primary.Follower is not { Primary: not null } follower)
+        {
+            return HealthCheckResult.Healthy($"{node} is the primary, with {replicas} replicas.", data);
+        }
+
+        var hasQuorum = follower.HasQuorum() == true;
+        data["sentinels"] = follower.ReachableSentinels;
+        data["quorum"] = hasQuorum;
+        if (replicas == 0)
+        {
+            return HealthCheckResult.Degraded($"{node} is the primary and has no replica.", data: data);
+        }
+
+        if (!hasQuorum)
+        {
+            return HealthCheckResult.Degraded(
+                $"{node} is the primary, but a failover is impossible: "
+                + "the Sentinels have no quorum or are in TILT mode, or all replicas have priority 0.",
+                data: data);
+        }
+
+        return HealthCheckResult.Healthy(
+            $"{node} is the primary, with {replicas} replicas and {follower.ReachableSentinels} Sentinels.",
+            data);
+    }
+
+    private async Task<Role> ReadRoleAsync(IServer server, CancellationToken cancellationToken)
+    {
+        // A node replies to ROLE in every state. PING fails if the node does not accept commands (LOADING, MISCONF).
+        var ping = server.PingAsync();
+        var role = server.RoleAsync();
+        await Task.WhenAll(ping, role).WaitAsync(s_timeout, clock, cancellationToken).ConfigureAwait(false);
+        return await role.ConfigureAwait(false);
     }
 }

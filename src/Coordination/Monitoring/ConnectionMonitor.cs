@@ -1,4 +1,3 @@
-using System.Net;
 using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -12,8 +11,10 @@ namespace AspireRedis.Coordination;
 internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<ConnectionMonitor> logger) : IHostedService
 {
     private static readonly TimeSpan s_clusterWait = TimeSpan.FromSeconds(5);
+
     // On a busy machine, the first connection takes several seconds. Services that start before it is ready would log failures.
     private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(30);
+
     // On a busy machine, the client stops waiting before its first connection is ready. This is the additional time to wait.
     private static readonly TimeSpan s_firstConnectionGrace = TimeSpan.FromSeconds(2);
 
@@ -22,36 +23,49 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
         if (deployment.Connecting is not { } connecting)
         {
             // The cluster client logs its own connections. An application that passes its own connection logs that connection itself.
-            await Task.WhenAny(deployment.Connected, Task.Delay(s_clusterWait, deployment.Clock, cancellationToken)).ConfigureAwait(false);
+            var clusterTimeout = Task.Delay(s_clusterWait, deployment.Clock, cancellationToken);
+            await Task.WhenAny(deployment.Connected, clusterTimeout).ConfigureAwait(false);
             return;
         }
+
         var timeout = Task.Delay(s_startupWait, deployment.Clock, cancellationToken);
         if (await Task.WhenAny(connecting, timeout).ConfigureAwait(false) != connecting)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            _ = connecting.ContinueWith(c => Watch(c.Result), CancellationToken.None, TaskContinuationOptions.OnlyOnRanToCompletion,
+            _ = connecting.ContinueWith(
+                connected => Watch(connected.Result),
+                CancellationToken.None,
+                TaskContinuationOptions.OnlyOnRanToCompletion,
                 TaskScheduler.Default);
             return;
         }
+
         var connection = await connecting.ConfigureAwait(false);
-        await deployment.Connected.WaitAsync(s_startupWait, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await deployment.Connected.WaitAsync(s_startupWait, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (deployment.Refusal is { } refusal)
         {
             throw refusal;
         }
+
         if (deployment.IsCluster)
         {
             // The cluster client logs its own connections.
             return;
         }
+
         await Watch(connection).WaitAsync(s_firstConnectionGrace, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!connection.IsConnected && !deployment.IsCluster)
         {
+            var nodes = connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString);
+            var reason = deployment.Primaries is [{ Diagnosis: { } cause }]
+                ? cause.Message
+                : "If this continues, check the connection string.";
             logger.LogWarning(
                 "Could not connect to Redis at {Nodes}. The client keeps trying. {Reason}",
-                string.Join(", ", connection.GetEndPoints(configuredOnly: true).Select(EndPointCollection.ToString)),
-                deployment.Primaries is [{ Diagnosis: { } cause }] ? cause.Message : "If this continues, check the connection string.");
+                string.Join(", ", nodes),
+                reason);
         }
     }
 
@@ -61,29 +75,40 @@ internal sealed class ConnectionMonitor(RedisDeployment deployment, ILogger<Conn
     private Task Watch(ConnectionMultiplexer connection)
     {
         var connected = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        connection.ConnectionFailed += (_, e) =>
-        {
-            if (deployment.Primaries is [{ Route.IsSwitchingOver: true }])
-            {
-                // The library closed the connection itself.
-                logger.LogInformation("The {ConnectionType} connection to {Node} is moving to the new primary.", e.ConnectionType,
-                    Text(e.EndPoint));
-                return;
-            }
-            logger.LogWarning("The {ConnectionType} connection to {Node} failed: {FailureType}", e.ConnectionType, Text(e.EndPoint),
-                TlsFailure.Explain(e.Exception) ?? $"{e.FailureType}");
-        };
+        connection.ConnectionFailed += (_, e) => LogFailure(e);
         connection.ConnectionRestored += (_, e) =>
         {
-            logger.LogInformation("The {ConnectionType} connection to {Node} is restored.", e.ConnectionType, Text(e.EndPoint));
+            logger.LogInformation(
+                "The {ConnectionType} connection to {Node} is restored.",
+                e.ConnectionType,
+                EndPointCollection.ToString(e.EndPoint));
             connected.TrySetResult();
         };
         if (connection.IsConnected)
         {
             connected.TrySetResult();
         }
+
         return connected.Task;
     }
 
-    private static string Text(EndPoint? node) => EndPointCollection.ToString(node);
+    private void LogFailure(ConnectionFailedEventArgs failure)
+    {
+        var node = EndPointCollection.ToString(failure.EndPoint);
+        if (deployment.Primaries is [{ Route.IsSwitchingOver: true }])
+        {
+            // The library closed the connection itself.
+            logger.LogInformation(
+                "The {ConnectionType} connection to {Node} is moving to the new primary.",
+                failure.ConnectionType,
+                node);
+            return;
+        }
+
+        logger.LogWarning(
+            "The {ConnectionType} connection to {Node} failed: {FailureType}",
+            failure.ConnectionType,
+            node,
+            TlsFailure.Explain(failure.Exception) ?? $"{failure.FailureType}");
+    }
 }

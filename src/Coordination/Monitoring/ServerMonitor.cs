@@ -22,8 +22,13 @@ namespace AspireRedis.Coordination;
 /// The service key of an additional deployment, which is added to its metrics as a tag; null for the first deployment.
 /// </param>
 internal sealed class ServerMonitor(
-    RedisDeployment deployment, ServerReadings readings, DefaultDurability durability, TimeProvider clock,
-    ILogger<ServerMonitor> logger, string? key = null) : BackgroundService
+    RedisDeployment deployment,
+    ServerReadings readings,
+    DefaultDurability durability,
+    TimeProvider clock,
+    ILogger<ServerMonitor> logger,
+    string? key = null)
+    : BackgroundService
 {
     private static readonly Gauge<long> s_memory = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.memory.used", "By", "Memory used by the primary.");
@@ -35,16 +40,24 @@ internal sealed class ServerMonitor(
         "redis.keys.evicted", "{key}", "Keys that the primary evicted while this process monitored it.");
 
     private static readonly Counter<long> s_rejected = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.connections.rejected", "{connection}", "Connections that the primary rejected while this process monitored it.");
+        "redis.connections.rejected",
+        "{connection}",
+        "Connections that the primary rejected while this process monitored it.");
 
     private static readonly Gauge<long> s_failing = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.persistence.failing", unit: null, "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
+        "redis.persistence.failing",
+        unit: null,
+        "1 if the primary's last attempt to write this file failed (aof, aof_rewrite, rdb); otherwise, 0.");
 
     private static readonly Gauge<long> s_disk = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.disk.free", "By", "Free space on the data disk. Reported for a primary on this machine, or from the key redis:disk.");
+        "redis.disk.free",
+        "By",
+        "Free space on the data disk. Reported for a primary on this machine, or from the key redis:disk.");
 
     private static readonly Gauge<long> s_available = CoordinationDiagnostics.Meter.CreateGauge<long>(
-        "redis.primary.available", unit: null, "1 if the primary answered the last query of this process; otherwise, 0.");
+        "redis.primary.available",
+        unit: null,
+        "1 if the primary answered the last query of this process; otherwise, 0.");
 
     private static readonly Gauge<long> s_backupAge = CoordinationDiagnostics.Meter.CreateGauge<long>(
         "redis.backup.age", "s", "Time since the last backup, according to the key redis:backup.");
@@ -59,8 +72,13 @@ internal sealed class ServerMonitor(
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         // The connection already logs that Redis is unavailable.
-        => Loop.EveryAsync(Interval, clock, () => RefreshAsync(stoppingToken),
-            e => logger.LogDebug(e, "Could not read the state of the servers. This will be retried."), stoppingToken, startNow: true);
+        => Loop.EveryAsync(
+            Interval,
+            clock,
+            () => RefreshAsync(stoppingToken),
+            e => logger.LogDebug(e, "Could not read the state of the servers. This will be retried."),
+            stoppingToken,
+            startNow: true);
 
     /// <summary>Reads the state of each primary once.</summary>
     internal async Task RefreshAsync(CancellationToken cancellationToken)
@@ -71,31 +89,20 @@ internal sealed class ServerMonitor(
         {
             readings.TryRemove(emptiedShard, out _);
         }
+
         foreach (var primary in primaries)
         {
             TagList tags = deployment.IsCluster ? [.. _tags, new("redis.shard", primary.Index + 1)] : _tags;
-            var query = primary.InfoAsync("default", cancellationToken);
-            await ((Task)query).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (!query.IsCanceled && !deployment.IsStandby)
-            {
-                // An error reply, for example NOPERM, also proves that the primary is available.
-                s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
-            }
-            var (node, info) = await query.ConfigureAwait(false);
             var before = readings.GetValueOrDefault(primary.Index);
-            var reading = new ServerReading(node, info, before, clock.GetUtcNow());
-            reading = reading with { FreeDisk = await ReportedAsync("redis:disk").ConfigureAwait(false) ?? reading.FreeDisk };
-            if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
-            {
-                reading = reading with { UnsupportedReason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false) };
-            }
+            var reading = await ReadAsync(primary, before, tags, cancellationToken).ConfigureAwait(false);
             LogNewProblems(reading, before);
             readings[primary.Index] = reading;
             Record(reading, tags);
-            if (await ReportedAsync("redis:backup").ConfigureAwait(false) is { } backup)
+            if (await ReadReportedNumberAsync("redis:backup").ConfigureAwait(false) is { } backup)
             {
                 s_backupAge.Record(clock.GetUtcNow().ToUnixTimeSeconds() - backup, tags);
             }
+
             LogReplicas(primary, reading.Replication.InSync.Count);
             if (primary.Follower is { Primary: not null } follower)
             {
@@ -104,14 +111,48 @@ internal sealed class ServerMonitor(
         }
     }
 
+    private async Task<ServerReading> ReadAsync(
+        RedisPrimary primary,
+        ServerReading? before,
+        TagList tags,
+        CancellationToken cancellationToken)
+    {
+        var query = primary.InfoAsync("default", cancellationToken);
+        await ((Task)query).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!query.IsCanceled && !deployment.IsStandby)
+        {
+            // An error reply, for example NOPERM, also proves that the primary is available.
+            s_available.Record(query.Exception?.InnerException is null or RedisServerException ? 1 : 0, tags);
+        }
+
+        var (node, info) = await query.ConfigureAwait(false);
+        var reading = new ServerReading(node, NodeFields.OfInfo(info), before, clock.GetUtcNow());
+        if (await ReadReportedNumberAsync("redis:disk").ConfigureAwait(false) is { } freeDisk)
+        {
+            reading = reading with { FreeDisk = freeDisk };
+        }
+
+        if (before is not { UnsupportedReason: null } || before.RunId != reading.RunId)
+        {
+            var reason = await CheckAsync(primary, before, cancellationToken).ConfigureAwait(false);
+            reading = reading with { UnsupportedReason = reason };
+        }
+
+        return reading;
+    }
+
     /// <summary>Returns the reason why the library cannot work with a primary; null if it can.</summary>
-    private async Task<string?> CheckAsync(RedisPrimary primary, ServerReading? before, CancellationToken cancellationToken)
+    private async Task<string?> CheckAsync(
+        RedisPrimary primary,
+        ServerReading? before,
+        CancellationToken cancellationToken)
     {
         if (before is not null)
         {
             // Another server may have taken the place of the previous one.
             primary.ForgetCapabilities();
         }
+
         try
         {
             await ServerRequirements.CheckAsync(primary, durability.Configured ?? Durability.Memory, cancellationToken)
@@ -130,14 +171,21 @@ internal sealed class ServerMonitor(
         {
             logger.LogError("The server {Primary} is not supported. {Reason}", reading.Node, reason);
         }
+
         if (reading.LacksAppendOnlyFile && before?.LacksAppendOnlyFile != true)
         {
-            logger.LogWarning("{Primary} has no append-only file, so a crash can lose committed data. Set appendonly to yes.", reading.Node);
+            logger.LogWarning(
+                "{Primary} has no append-only file, so a crash can lose committed data. Set appendonly to yes.",
+                reading.Node);
         }
+
         if (reading.EvictionPolicy is { } policy && policy != before?.EvictionPolicy)
         {
-            logger.LogWarning("When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. Set its "
-                + "maxmemory-policy (the eviction policy) to noeviction.", reading.Node, policy);
+            logger.LogWarning(
+                "When its memory is full, {Primary} deletes keys ({Policy}), so a lock can get two holders. "
+                + "Set its maxmemory-policy (the eviction policy) to noeviction.",
+                reading.Node,
+                policy);
         }
     }
 
@@ -145,12 +193,16 @@ internal sealed class ServerMonitor(
     /// Returns the number at the start of a key's value; null if there is none. Scripts beside the servers report in such keys what
     /// <c>INFO</c> does not contain.
     /// </summary>
-    private async Task<long?> ReportedAsync(string name)
+    private async Task<long?> ReadReportedNumberAsync(string name)
     {
+        if (_isDenied || deployment.IsCluster)
+        {
+            return null;
+        }
+
         try
         {
-            var value = _isDenied || deployment.IsCluster ? null
-                : (string?)await deployment.Database.StringGetAsync(name).ConfigureAwait(false);
+            var value = (string?)await deployment.Database.StringGetAsync(name).ConfigureAwait(false);
             return long.TryParse(value?.Split(' ')[0], CultureInfo.InvariantCulture, out var number) ? number : null;
         }
         catch (RedisServerException e)
@@ -168,16 +220,20 @@ internal sealed class ServerMonitor(
         {
             s_maxMemory.Record(reading.MaxMemory, tags);
         }
+
         s_evicted.Add(reading.NewlyEvicted, tags);
         s_rejected.Add(reading.NewlyRejected, tags);
         foreach (var file in ServerReading.Writes.Values)
         {
-            s_failing.Record(reading.FailedWrites.Contains(file) ? 1 : 0, [.. tags, new("redis.persistence.file", file)]);
+            var isFailing = reading.FailedWrites.Contains(file);
+            s_failing.Record(isFailing ? 1 : 0, [.. tags, new("redis.persistence.file", file)]);
         }
+
         if (reading.FreeDisk is { } free)
         {
             s_disk.Record(free, tags);
         }
+
         FailoverMetrics.Replicas.Record(reading.Replication.InSync.Count, tags);
         if (reading.Replication.InSync.Count > 0)
         {
@@ -190,10 +246,15 @@ internal sealed class ServerMonitor(
     {
         if (_replicas.TryGetValue(primary.Index, out var before) && before != replicas)
         {
-            logger.Log(replicas < before ? LogLevel.Warning : LogLevel.Information,
+            var address = primary.KnownEndPoint is { } known ? EndPointCollection.ToString(known) : "";
+            logger.Log(
+                replicas < before ? LogLevel.Warning : LogLevel.Information,
                 "The primary {Primary} now has {Replicas} replicas in sync. It had {Before} before.",
-                primary.KnownEndPoint is { } address ? EndPointCollection.ToString(address) : "", replicas, before);
+                address,
+                replicas,
+                before);
         }
+
         _replicas[primary.Index] = replicas;
     }
 
@@ -204,13 +265,15 @@ internal sealed class ServerMonitor(
         FailoverMetrics.Quorum.Record(quorum ? 1 : 0, _tags);
         if (!quorum && _quorum != false)
         {
-            logger.LogWarning("No Sentinel can start a failover. Each one is unavailable, lacks a quorum or is in TILT mode, or all "
-                + "replicas have priority 0.");
+            logger.LogWarning(
+                "No Sentinel can start a failover. "
+                + "Each one is unavailable, lacks a quorum or is in TILT mode, or all replicas have priority 0.");
         }
         else if (quorum && _quorum == false)
         {
             logger.LogInformation("The Sentinels can start a failover again.");
         }
+
         _quorum = quorum;
     }
 }

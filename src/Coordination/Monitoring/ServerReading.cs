@@ -10,39 +10,53 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class ServerReadings : ConcurrentDictionary<int, ServerReading>;
 
-/// <summary>The state of a primary at one point in time, as reported by <c>INFO</c>. Immutable.</summary>
+/// <summary>The state of a server at one point in time, as reported by <c>INFO</c>. Immutable.</summary>
 internal sealed record ServerReading
 {
     /// <summary>The files that a server writes, by the <c>INFO</c> field that reports whether the last write succeeded.</summary>
     public static IReadOnlyDictionary<string, string> Writes { get; } = new Dictionary<string, string>
     {
-        ["aof_last_write_status"] = "aof", ["aof_last_bgrewrite_status"] = "aof_rewrite", ["rdb_last_bgsave_status"] = "rdb",
+        ["aof_last_write_status"] = "aof",
+        ["aof_last_bgrewrite_status"] = "aof_rewrite",
+        ["rdb_last_bgsave_status"] = "rdb",
     };
 
     /// <summary>Parses a reply to <c>INFO</c>.</summary>
-    /// <param name="node">The address of the primary.</param>
-    /// <param name="reply">The default sections of <c>INFO</c>.</param>
+    /// <param name="node">The address of the server; null if it is unknown.</param>
+    /// <param name="info">The default sections of <c>INFO</c>.</param>
     /// <param name="before">The previous reading of the same shard; null for the first one.</param>
     /// <param name="at">The time of this reading.</param>
-    public ServerReading(EndPoint? node, string reply, ServerReading? before, DateTimeOffset at)
+    public ServerReading(EndPoint? node, NodeFields info, ServerReading? before, DateTimeOffset at)
     {
-        var info = NodeFields.OfInfo(reply);
         At = at;
         Node = node is null ? "" : EndPointCollection.ToString(node);
         RunId = info.Find("run_id");
         Memory = Number("used_memory");
-        MaxMemory = Number("maxmemory") is > 0 and var limit ? limit : Number("total_system_memory");
-        EvictionPolicy = info.Find("maxmemory_policy") is { } policy and not "noeviction" && info.Find("maxmemory") != "0" ? policy : null;
+        MaxMemory = Number("maxmemory") > 0 ? Number("maxmemory") : Number("total_system_memory");
+        if (info.Find("maxmemory_policy") is { } policy and not "noeviction" && info.Find("maxmemory") != "0")
+        {
+            EvictionPolicy = policy;
+        }
+
         LacksAppendOnlyFile = info.Find("aof_enabled") == "0";
         FailedWrites = [.. Writes.Where(w => info.Find(w.Key) == "err").Select(w => w.Value)];
-        FreeDisk = node is IPEndPoint { Address: var address } && IPAddress.IsLoopback(address) && info.Find("process_id") is { } process
-            ? LocalServer.DiskOf(process)?.Free : null;
-        Replication = ReplicationInfo.Parse(reply);
+        if (node is IPEndPoint ip && IPAddress.IsLoopback(ip.Address) && info.Find("process_id") is { } process)
+        {
+            FreeDisk = LocalServer.DiskOf(process)?.Free;
+        }
+
+        Replication = ReplicationInfo.Parse(info);
         MostReplicas = Math.Max(before?.MostReplicas ?? 0, Replication.InSync.Count);
-        (Evicted, Rejected) = (Number("evicted_keys"), Number("rejected_connections"));
+
         // A restarted server counts from 0 again.
-        var same = before is not null && before.RunId == RunId ? before : this;
-        (NewlyEvicted, NewlyRejected) = (Evicted - same.Evicted, Rejected - same.Rejected);
+        Evicted = Number("evicted_keys");
+        Rejected = Number("rejected_connections");
+        if (before is not null && before.RunId == RunId)
+        {
+            NewlyEvicted = Evicted - before.Evicted;
+            NewlyRejected = Rejected - before.Rejected;
+        }
+
         LastEviction = NewlyEvicted > 0 ? at : before?.LastEviction;
         LastRejection = NewlyRejected > 0 ? at : before?.LastRejection;
 
@@ -110,8 +124,9 @@ internal static class LocalServer
     {
         try
         {
-            return File.ReadAllText($"/proc/{processId}/comm") is var name
-                && (name.StartsWith("redis", StringComparison.Ordinal) || name.StartsWith("valkey", StringComparison.Ordinal));
+            var name = File.ReadAllText($"/proc/{processId}/comm");
+            return name.StartsWith("redis", StringComparison.Ordinal)
+                || name.StartsWith("valkey", StringComparison.Ordinal);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -126,8 +141,14 @@ internal static class LocalServer
         try
         {
             // The working directory of a server is its data directory.
-            return Is(processId) && new DirectoryInfo($"/proc/{processId}/cwd").ResolveLinkTarget(returnFinalTarget: true) is { } directory
-                && new DriveInfo(directory.FullName) is var disk ? new DiskSpace(disk.AvailableFreeSpace, disk.TotalSize) : null;
+            var link = new DirectoryInfo($"/proc/{processId}/cwd");
+            if (!Is(processId) || link.ResolveLinkTarget(returnFinalTarget: true) is not { } directory)
+            {
+                return null;
+            }
+
+            var disk = new DriveInfo(directory.FullName);
+            return new DiskSpace(disk.AvailableFreeSpace, disk.TotalSize);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -1,4 +1,5 @@
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Coordination.Diagnostics;
 using AspireRedis.Hosting.Resources;
@@ -18,6 +19,9 @@ internal sealed class RedisNodeWatcher(
     ILogger logger)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
+
+    // A developer's machine needs no reserve of disk space.
+    private static readonly ServerHealthOptions s_limits = new() { MinFreeDisk = 0 };
 
     private readonly RedisDeploymentResource _deployment = health.Deployment;
     private readonly NodeStates _states = health.Deployment.States;
@@ -85,8 +89,14 @@ internal sealed class RedisNodeWatcher(
             var role = RoleOf(node, report);
             var label = report.Slots is { Count: > 0 } slots ? $"primary of {Text(slots)}" : role;
             var type = node.Role == RedisRole.Sentinel ? "Redis Sentinel" : $"Redis {role}";
-            ResourcePropertySnapshot[] properties = [RoleProperty(role), .. PropertiesOf(resource, node, report)];
-            await PublishAsync(resource, type, properties, IsDegraded(report), NodeUrl.Of(_deployment, node, label));
+            var problems = ProblemsOf(report);
+            ResourcePropertySnapshot[] properties =
+            [
+                RoleProperty(role),
+                .. PropertiesOf(resource, node, report),
+                Highlighted("redis.problems", "Problems", problems.Count == 0 ? "none" : string.Join("; ", problems)),
+            ];
+            await PublishAsync(resource, type, properties, problems.Count > 0, NodeUrl.Of(_deployment, node, label));
             return;
         }
 
@@ -111,8 +121,13 @@ internal sealed class RedisNodeWatcher(
         _ => report.IsPrimary ? "primary" : "replica",
     };
 
-    private static bool IsDegraded(RedisNodeReport report)
-        => report.Sentinel is { Flags: not "master" } or { Obstacle: not null } || report.Server is { IsLinked: false };
+    private static List<string> ProblemsOf(RedisNodeReport report) => report switch
+    {
+        { Reading: { } server } => [.. ServerRules.Check(server, s_limits).Select(problem => problem.Description)],
+        { Sentinel.Obstacle: { } obstacle } => [$"cannot start a failover: {obstacle}"],
+        { Sentinel.Flags: not "master" and { } flags } => [$"reports the primary as '{flags}'"],
+        _ => [],
+    };
 
     private IEnumerable<ResourcePropertySnapshot> PropertiesOf(
         IRedisNodeResource resource,

@@ -107,6 +107,6 @@ public sealed class OtherDeploymentTests
 
         Assert.Equal(ExitCode.Success, exitCode);
         Assert.All(Rule.All, rule => Assert.Contains($"{rule.Id}\n", output, StringComparison.Ordinal));
-        Assert.All(Rule.All, rule => Assert.Contains(rule.Cure, output, StringComparison.Ordinal));
+        Assert.All(Rule.All, rule => Assert.Contains(rule.Fix, output, StringComparison.Ordinal));
     }
 }

@@ -27,14 +27,18 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         ["no-tls"] = d => First(d, s => s with { IsLocal = false }),
         ["one-machine"] = d => d with { Sentinels = [.. d.Sentinels.Select(s => s with { IsLocal = false, IsOpen = false })] },
         ["huge-pages"] = d => Each(d, s => s with { Machine = new Machine(true, 1, null) }),
-        ["overcommit"] = d => Each(d, s => s with { Machine = new Machine(false, 0, null), Info = With(s.Info, "used_memory", s.Info["total_system_memory"]) }),
+        ["overcommit"] = d => Each(d, s => s with
+        {
+            Machine = new Machine(false, 0, null),
+            Info = With(With(s.Info, "maxmemory", "0"), "used_memory", $"{s.Info.Number("total_system_memory") * 6 / 10}"),
+        }),
+        ["low-memory"] = d => First(d, s => s with { Machine = null, Info = With(s.Info, "used_memory", s.Info["maxmemory"]) }),
         ["disk-space"] = d => Each(d, s => s with { Machine = new Machine(false, 1, new DiskSpace(1000, 2000)) }),
         ["few-sentinels"] = d => d with { Sentinels = [.. d.Sentinels.Take(2).Select(s => s with { Known = 2 })] },
         ["replica-behind"] = d => d with
         {
             Servers = [d.Servers[0], d.Servers[1] with { Info = With(d.Servers[1].Info, "master_link_status", "down") }, d.Servers[2]],
         },
-        ["unread-group"] = d => d with { Streams = [new("orders", 5, 9, TimeSpan.Zero, [new("mailers", 5, TimeSpan.FromMinutes(9))])] },
     };
 
     private LocalRedis Redis => fixture.Redis;
@@ -107,29 +111,6 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         Assert.Equal([id], Rule.Examine(s_elsewhere[id](deployment)).Select(f => f.Rule.Id));
     }
 
-    [Fact]
-    public async Task Streams_that_nobody_reads_and_dead_letters_and_streams_without_an_end_are_found()
-    {
-        var primary = Redis[Redis.Topology.Primary];
-        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "unread", "mailers", "$", "MKSTREAM");
-        Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
-        await primary.ExecuteAsync(default, "XADD", "unread", "*", "recipient", "a@example.org");
-        Assert.Equal(["unread-group"], await Examination.OfAsync(fixture.ConnectionString));
-        // The only unread entry has been deleted, so the server cannot report how many entries are unread.
-        await primary.ExecuteAsync(default, "XGROUP", "SETID", "unread", "mailers", "$");
-        var withdrawn = (string)(await primary.ExecuteAsync(default, "XADD", "unread", "*", "recipient", "b@example.org"))!;
-        await primary.ExecuteAsync(default, "XDEL", "unread", withdrawn);
-        Assert.Empty(await Examination.OfAsync(fixture.ConnectionString));
-        await primary.ExecuteAsync(default, "DEL", "unread");
-
-        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
-        Assert.Equal(["dead-letters"], await Examination.OfAsync(fixture.ConnectionString));
-        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
-
-        await primary.ExecuteAsync(default, "EVAL", "for i = 1, 10000 do redis.call('XADD', KEYS[1], i .. '-0', 'a', 'b') end", "1", "endless");
-        Assert.Equal(["endless-stream"], await Examination.OfAsync(fixture.ConnectionString));
-        await primary.ExecuteAsync(default, "DEL", "endless");
-    }
 
     [Fact]
     public async Task A_service_that_may_do_everything_or_lacks_something_is_found()
@@ -137,7 +118,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
         var primary = Redis[Redis.Topology.Primary];
         await using (await ConnectAsync("Orders"))
         {
-            Assert.Equal(["almighty-service"], await Examination.OfAsync(fixture.ConnectionString));
+            Assert.Equal(["unrestricted-service"], await Examination.OfAsync(fixture.ConnectionString));
         }
 
         await primary.ExecuteAsync(default, "ACL", "SETUSER", "orders", "on", ">secret", "~job:*", "+@all", "-@dangerous");
@@ -146,7 +127,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
             await Assert.ThrowsAsync<RedisServerException>(() => orders.GetDatabase().StringSetAsync("order:1", "placed"));
             var (_, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
             Assert.Contains("orders lacks ~order:1", output, StringComparison.Ordinal);
-            Assert.Equal(["refused"], await Examination.OfAsync(fixture.ConnectionString));
+            Assert.Equal(["missing-permission"], await Examination.OfAsync(fixture.ConnectionString));
         }
         await primary.ExecuteAsync(default, "ACL", "DELUSER", "orders");
         await primary.ExecuteAsync(default, "ACL", "LOG", "RESET");
@@ -164,14 +145,13 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     public async Task Examination_changes_nothing_in_the_deployment()
     {
         var primary = Redis[Redis.Topology.Primary];
-        await primary.ExecuteAsync(default, "XGROUP", "CREATE", "events:order-placed:{default}:dead", "readers", "$", "MKSTREAM");
-        await primary.ExecuteAsync(default, "XADD", "events:order-placed:{default}:dead", "*", "reason", "none");
+        await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "1000");
         var before = await StateAsync();
 
         Assert.NotEmpty(await Examination.OfAsync(fixture.ConnectionString));
 
         Assert.Equal(before, await StateAsync());
-        await primary.ExecuteAsync(default, "DEL", "events:order-placed:{default}:dead");
+        await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "0");
 
         async Task<List<string?>> StateAsync()
         {

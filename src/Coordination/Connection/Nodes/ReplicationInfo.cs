@@ -31,9 +31,11 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
         => Parse((string)(await server.ExecuteAsync(cancellationToken, "INFO", "replication").ConfigureAwait(false))!);
 
     /// <summary>Parses a reply to <c>INFO</c>. Missing fields get neutral values, because managed services leave out many.</summary>
-    public static ReplicationInfo Parse(string text)
+    public static ReplicationInfo Parse(string text) => Parse(NodeFields.OfInfo(text));
+
+    /// <inheritdoc cref="Parse(string)"/>
+    public static ReplicationInfo Parse(NodeFields info)
     {
-        var info = NodeFields.OfInfo(text);
         var isPrimary = info.Find("role") is null or "master";
         // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the offset of its
         // backlog.
