@@ -88,15 +88,18 @@ public sealed class RegionDefinition
         return node;
     }
 
-    /// <summary>Returns a client for a node in this region.</summary>
+    /// <summary>Returns the address at which this process reaches a node in this region.</summary>
     /// <param name="node">The node's own address.</param>
     /// <param name="fromOutside">Whether this process runs in the other region.</param>
-    /// <param name="timeout">The maximum time to wait for a response.</param>
-    internal NodeLink LinkTo(EndPoint node, bool fromOutside, TimeSpan timeout)
+    internal EndPoint ReachedAt(EndPoint node, bool fromOutside)
     {
         var address = fromOutside ? FromOutside(node) : node;
-        return new NodeLink(node, _map?.Of(address) ?? address, Connection, timeout);
+        return _map?.Of(address) ?? address;
     }
+
+    /// <summary>Returns a client for a node in this region.</summary>
+    internal NodeLink LinkTo(EndPoint node, bool fromOutside, TimeSpan timeout)
+        => new(node, ReachedAt(node, fromOutside), Connection, timeout);
 
     /// <summary>Returns true if a server in this region has the address, either as its own or in <see cref="Links"/>.</summary>
     internal bool HasServer(EndPoint node) => ServerNodes.Any(s => s.Equals(node) || FromOutside(s).Equals(node));
