@@ -100,6 +100,7 @@ public sealed class FaultTests(StartedAppHost host)
         await host.CommandAsync(replica, "cut-off");
         var cut = await host.ShownAsync(replica, s => StartedAppHost.Property(s, "redis.link") == "down");
         Assert.Equal("Redis replica", cut.ResourceType);
+        Assert.Contains("is not in sync with its primary", StartedAppHost.Property(cut, "redis.problems"), StringComparison.Ordinal);
         await host.ShownAsync("redis", s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "1 of 2");
         await host.ShownAsync(replica, s => Enabled(s, "reconnect") && !Enabled(s, "cut-off"));
 

@@ -11,8 +11,8 @@ internal static class ServerRules
     public static bool IsTooOld(string? version) => Version.TryParse(version, out var parsed) && parsed.Major < 7;
 
     public static IEnumerable<ServerProblem> Check(ServerReading server, ServerHealthOptions limits)
-        => CheckMemory(server, limits)
-            .Concat(CheckDisk(server, limits))
+        => CheckDisk(server, limits)
+            .Concat(CheckMemory(server, limits))
             .Concat(CheckReplication(server, limits));
 
     public static string Megabytes(long bytes)
