@@ -21,17 +21,7 @@ internal sealed class Shop
         var (inventory, orders) = (Services[ShopService.Inventory], Services[ShopService.Orders]);
         orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page").WaitFor(inventory)
             .WithService(inventory, ShopService.Inventory.Name);
-        orders.WithUrlForEndpoint(
-                "http", (EndpointReference _) => new ResourceUrlAnnotation { Url = "/operations/", DisplayText = "Operations" })
-            .WithEnvironment(context =>
-            {
-                // Aspire adds the dashboard only when the application starts.
-                var dashboard = builder.Resources.OfType<IResourceWithEndpoints>().FirstOrDefault(r => r.Name == "aspire-dashboard");
-                if (dashboard?.GetEndpoints().FirstOrDefault(e => e is { EndpointName: "http" or "https", IsAllocated: true }) is { } ui)
-                {
-                    context.EnvironmentVariables["Operations__TraceUrl"] = $"{ui.Url}/traces/detail/";
-                }
-            });
+        orders.WithOperatorPage();
         foreach (var api in new[] { inventory, orders })
         {
             api.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation { Url = "/scalar", DisplayText = "API reference" });

@@ -1,9 +1,8 @@
 // Starts PostgreSQL and two instances of each sample. Run: dotnet run --project samples/Sql.AppHost
-using AspireRedis.Hosting;
 using Microsoft.Extensions.Configuration;
 
 var builder = DistributedApplication.CreateBuilder(args);
-var redis = builder.AddRedisSentinel("redis").WithReplicas(0).WithSentinels(0);
+var redis = builder.AddRedisServer("redis");
 
 // PostgreSQL runs in a container. Without Docker or Podman, use your own server:
 // dotnet run --project samples/Sql.AppHost -- --ConnectionStrings:postgres="Host=localhost;Username=postgres;Password=..."

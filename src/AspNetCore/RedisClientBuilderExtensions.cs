@@ -57,13 +57,19 @@ public static class RedisClientBuilderExtensions
     /// to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this setting's name, use capital letters,
     /// and underscores instead of hyphens. The AppHost provides the setting if Redis runs in containers.
     /// </param>
+    /// <param name="configureSettings">
+    /// Turns off health checks, traces or metrics; null to use only the section <c>Redis</c>. The callback overrides that section.
+    /// </param>
     /// <param name="configureOptions">
     /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
     /// servers, the options start as a copy of that client's options.
     /// </param>
     /// <returns>A builder that adds handlers and settings.</returns>
     public static RedisCoordinationBuilder AddRedisCoordination(
-        this IHostApplicationBuilder builder, string connectionName = "redis", Action<ConfigurationOptions>? configureOptions = null)
+        this IHostApplicationBuilder builder,
+        string connectionName = "redis",
+        Action<RedisCoordinationSettings>? configureSettings = null,
+        Action<ConfigurationOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
         var names = builder.Services.DeploymentNames();
@@ -71,32 +77,61 @@ public static class RedisClientBuilderExtensions
         {
             return builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         }
+
         builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, builder.Configuration.GetSection("Redis").Bind);
         var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
             IdempotentRequest.AddTo(redis);
         }
+
         builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
         builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
-        // This has no effect unless the application adds OpenTelemetry tracing and metrics.
-        builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
-        builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
         builder.Services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
         builder.Services.AddOptions<ServerHealthOptions>().BindConfiguration("Redis:Health")
             .Validate(o => o.MaxMemory is > 0 and <= 1, "Redis:Health:MaxMemory must be greater than 0 and at most 1.").ValidateOnStart();
 
-        var key = builder.Services.KeyOf(connectionName);
-        var health = builder.Services.AddHealthChecks();
+        var settings = new RedisCoordinationSettings();
+        builder.Configuration.GetSection("Redis").Bind(settings);
+        configureSettings?.Invoke(settings);
+        AddTelemetry(builder.Services, settings);
+        if (!settings.DisableHealthChecks)
+        {
+            AddHealthChecks(builder.Services.AddHealthChecks(), builder.Services.KeyOf(connectionName));
+        }
+
+        return redis;
+    }
+
+    // This has no effect unless the application adds OpenTelemetry tracing and metrics.
+    private static void AddTelemetry(IServiceCollection services, RedisCoordinationSettings settings)
+    {
+        if (!settings.DisableTracing)
+        {
+            services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(CoordinationDiagnostics.Name));
+        }
+
+        if (!settings.DisableMetrics)
+        {
+            services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(CoordinationDiagnostics.Name));
+        }
+    }
+
+    private static void AddHealthChecks(IHealthChecksBuilder health, string? key)
+    {
         Add("redis", null, services => services.GetRequiredService<RedisDeployment>().IsCluster
-            ? Create<ClusterHealthCheck>(services) : Create<RedisHealthCheck>(services));
+            ? Create<ClusterHealthCheck>(services)
+            : Create<RedisHealthCheck>(services));
         Add("consumers", HealthStatus.Degraded, Create<ConsumerHealthCheck>);
         Add("jobs", HealthStatus.Degraded, Create<JobHealthCheck>);
         Add("redis-server", HealthStatus.Degraded, Create<ServerHealthCheck>);
-        return redis;
 
-        void Add(string name, HealthStatus? failure, Func<IServiceProvider, IHealthCheck> create) => health.Add(new HealthCheckRegistration(
-            key is null ? name : $"{name}:{key}", provider => create(provider.Deployment(key)), failure, [Ready]));
+        void Add(string name, HealthStatus? failure, Func<IServiceProvider, IHealthCheck> create)
+            => health.Add(new HealthCheckRegistration(
+                key is null ? name : $"{name}:{key}",
+                provider => create(provider.Deployment(key)),
+                failure,
+                [Ready]));
 
         static IHealthCheck Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
             IServiceProvider services)

@@ -1,9 +1,9 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 
-namespace AspireRedis.Hosting;
+namespace Aspire.Hosting;
 
 /// <summary>Provides extension methods that add a Redis Cluster to an Aspire application.</summary>
 public static class RedisClusterBuilderExtensions
@@ -18,7 +18,7 @@ public static class RedisClusterBuilderExtensions
     /// select one of them, set <c>Redis:Mode</c> to <c>container</c> or <c>executable</c>. The data is deleted when the application stops,
     /// unless you call <see cref="RedisDeploymentBuilderExtensions.WithDataVolume"/>.
     /// </para>
-    /// <para>The cluster is not part of a published application.</para>
+    /// <para>In a published application, the resource becomes a connection string that you provide.</para>
     /// </remarks>
     /// <param name="builder">The distributed application builder.</param>
     /// <param name="name">The name of the resource and its connection string.</param>

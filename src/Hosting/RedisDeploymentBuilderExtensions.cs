@@ -1,9 +1,9 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
 
-namespace AspireRedis.Hosting;
+namespace Aspire.Hosting;
 
 /// <summary>Provides extension methods that configure a Redis deployment in an Aspire application.</summary>
 public static class RedisDeploymentBuilderExtensions
@@ -103,6 +103,7 @@ public static class RedisDeploymentBuilderExtensions
 
     /// <summary>
     /// Returns a reference that makes a service connect as the given user: <c>api.WithReference(redis.AsUser("api")).WaitFor(redis)</c>.
+    /// In a published application, the reference is the connection string <c>NAME-USER</c>, which you provide.
     /// </summary>
     /// <param name="builder">The resource builder for the deployment.</param>
     /// <param name="user">The name of a user that was added with <see cref="WithUser"/>.</param>
@@ -120,7 +121,17 @@ public static class RedisDeploymentBuilderExtensions
                 $"{builder.Resource.Name} has no user '{user}'. Add it with WithUser.", nameof(user));
         }
 
-        return builder.ApplicationBuilder.CreateResourceBuilder(new UserConnection(builder.Resource, user));
+        var application = builder.ApplicationBuilder;
+        IResourceWithConnectionString? published = null;
+        if (builder.Resource.Published is not null)
+        {
+            // Several services can share a user.
+            var name = $"{builder.Resource.Name}-{user.Replace('_', '-')}";
+            published = application.Resources.OfType<IResourceWithConnectionString>().FirstOrDefault(r => r.Name == name)
+                ?? application.AddConnectionString(name).Resource;
+        }
+
+        return application.CreateResourceBuilder(new UserConnection(builder.Resource, user, published));
     }
 
     /// <summary>
@@ -229,6 +240,11 @@ public static class RedisDeploymentBuilderExtensions
     private static IResourceBuilder<T> KeepData<T>(IResourceBuilder<T> builder, string? directory)
         where T : RedisDeploymentResource
     {
+        if (builder.Resource.Published is not null)
+        {
+            return builder;
+        }
+
         builder.Resource.Runtime.KeepData(builder.ApplicationBuilder, builder.Resource, directory);
         builder.Resource.KeepsData = true;
         RedisDeployments.Arrange(builder);

@@ -19,6 +19,15 @@ internal static class RedisDeployments
         DeploymentHealth health)
         where T : RedisDeploymentResource
     {
+        if (builder.ExecutionContext.IsPublishMode)
+        {
+            // The connection string takes the resource's place in the model. The resource only passes references on to it.
+            resource.Published = builder.AddConnectionString(resource.Name).Resource;
+            var placeholder = builder.CreateResourceBuilder(resource);
+            Arrange(placeholder);
+            return placeholder;
+        }
+
         // Makes Aspire choose ports above those of the nodes. Aspire chooses a service's port long before the service listens on it.
         // If a node took that port in the meantime, the service would fail to start.
         builder.Configuration["DcpPublisher:ProxylessEndpointPortRangeStart"] ??= $"{PortAllocator.MaxPort + 1}";

@@ -1,9 +1,9 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 
-namespace AspireRedis.Hosting;
+namespace Aspire.Hosting;
 
 /// <summary>Provides extension methods that add a standby region to a Sentinel deployment in an Aspire application.</summary>
 public static class RedisRegionsBuilderExtensions

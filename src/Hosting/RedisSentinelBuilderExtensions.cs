@@ -1,9 +1,9 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Commands;
 using AspireRedis.Hosting.Health;
 
-namespace AspireRedis.Hosting;
+namespace Aspire.Hosting;
 
 /// <summary>Provides extension methods that add a Redis deployment with Sentinels to an Aspire application.</summary>
 public static class RedisSentinelBuilderExtensions
@@ -18,7 +18,7 @@ public static class RedisSentinelBuilderExtensions
     /// select one of them, set <c>Redis:Mode</c> to <c>container</c> or <c>executable</c>. The data is deleted when the application stops,
     /// unless you call <see cref="RedisDeploymentBuilderExtensions.WithDataVolume"/>.
     /// </para>
-    /// <para>The deployment is not part of a published application. In publish mode, use <c>AddConnectionString</c> instead.</para>
+    /// <para>In a published application, the resource becomes a connection string that you provide.</para>
     /// </remarks>
     /// <param name="builder">The distributed application builder.</param>
     /// <param name="name">The name of the resource and its connection string.</param>
@@ -29,14 +29,17 @@ public static class RedisSentinelBuilderExtensions
     public static IResourceBuilder<RedisSentinelResource> AddRedisSentinel(
         this IDistributedApplicationBuilder builder,
         [ResourceName] string name)
-    {
-        ArgumentNullException.ThrowIfNull(builder);
-        ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        var resource = new RedisSentinelResource(name, NodeRuntimes.Create(builder, name));
-        var deployment = RedisDeployments.Add(builder, resource, new SentinelDeploymentHealth(resource));
-        RedisSentinelCommands.AddTo(deployment);
-        return deployment;
-    }
+        => Add(builder, name, new RedisTopologyOptions());
+
+    /// <summary>
+    /// Adds a single Redis server for development and tests. It has an append-only file and never evicts keys, as the AspireRedis
+    /// libraries require.
+    /// </summary>
+    /// <inheritdoc cref="AddRedisSentinel"/>
+    public static IResourceBuilder<RedisSentinelResource> AddRedisServer(
+        this IDistributedApplicationBuilder builder,
+        [ResourceName] string name)
+        => Add(builder, name, new RedisTopologyOptions { Replicas = 0, Sentinels = 0 });
 
     /// <summary>Sets the number of replicas. Default 2.</summary>
     /// <param name="builder">The resource builder for the deployment.</param>
@@ -71,4 +74,17 @@ public static class RedisSentinelBuilderExtensions
         this IResourceBuilder<RedisSentinelResource> builder,
         TimeSpan downAfter)
         => builder.WithTopology(o => o with { DownAfter = downAfter });
+
+    private static IResourceBuilder<RedisSentinelResource> Add(
+        IDistributedApplicationBuilder builder,
+        string name,
+        RedisTopologyOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        var resource = new RedisSentinelResource(name, NodeRuntimes.Create(builder, name)) { Options = options };
+        var deployment = RedisDeployments.Add(builder, resource, new SentinelDeploymentHealth(resource));
+        RedisSentinelCommands.AddTo(deployment);
+        return deployment;
+    }
 }

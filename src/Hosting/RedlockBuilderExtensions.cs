@@ -1,8 +1,8 @@
-using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
+using AspireRedis.Hosting;
 using AspireRedis.Hosting.Health;
 
-namespace AspireRedis.Hosting;
+namespace Aspire.Hosting;
 
 /// <summary>Provides extension methods that add independent servers for Redlock to an Aspire application.</summary>
 public static class RedlockBuilderExtensions

@@ -81,7 +81,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
         var primary = StartedAppHost.Property(deployment, "redis.primary")!;
         await host.ShownAsync(primary, s => s.ResourceType == "Redis primary"
             && StartedAppHost.Property(s, "redis.replicas_in_sync") == "2");
-        foreach (var replica in nodes.Where(n => n.Name.StartsWith("redis-redis", StringComparison.Ordinal) && n.Name != primary))
+        foreach (var replica in nodes.Where(n => n.FirstRole != RedisRole.Sentinel && n.Name != primary))
         {
             var shown = await host.ShownAsync(replica.Name, s => s.ResourceType == "Redis replica"
                 && StartedAppHost.Property(s, "redis.link") == "up");

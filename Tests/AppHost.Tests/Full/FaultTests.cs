@@ -93,7 +93,7 @@ public sealed class FaultTests(StartedAppHost host)
     {
         var primary = StartedAppHost.Property(await host.ShownAsync("redis",
             s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "2 of 2"), "redis.primary")!;
-        var replica = new[] { "redis-redis-1", "redis-redis-2", "redis-redis-3" }.First(n => n != primary);
+        var replica = new[] { "redis-1", "redis-2", "redis-3" }.First(n => n != primary);
         await host.ShownAsync(replica, s => Enabled(s, "cut-off") && !Enabled(s, "reconnect"));
         await host.ShownAsync(primary, s => !Enabled(s, "cut-off"));
 
@@ -137,7 +137,7 @@ public sealed class FaultTests(StartedAppHost host)
     }
 
     private static bool HasPrimary(CustomResourceSnapshot snapshot)
-        => StartedAppHost.Property(snapshot, "redis.primary")?.StartsWith("redis-redis-", StringComparison.Ordinal) == true;
+        => StartedAppHost.Property(snapshot, "redis.primary")?.StartsWith("redis-", StringComparison.Ordinal) == true;
 
     private static bool HasPrimaryAndReplicas(CustomResourceSnapshot snapshot)
         => HasPrimary(snapshot) && StartedAppHost.Property(snapshot, "redis.replicas_in_sync") == "2 of 2";

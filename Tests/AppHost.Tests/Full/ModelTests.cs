@@ -19,7 +19,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class ModelTests
 {
     private static readonly string[] s_nodes =
-        ["redis-redis-1", "redis-redis-2", "redis-redis-3", "redis-sentinel-1", "redis-sentinel-2", "redis-sentinel-3"];
+        ["redis-1", "redis-2", "redis-3", "redis-sentinel-1", "redis-sentinel-2", "redis-sentinel-3"];
 
     [Theory]
     [InlineData("executable")]
@@ -171,12 +171,12 @@ public sealed class ModelTests
         var redis = builder.AddRedisSentinel("data").WithReplicas(1).WithSentinels(5, quorum: 4).Resource;
 
         Assert.Equal(
-            ["data-redis-1", "data-redis-2", "data-sentinel-1", "data-sentinel-2", "data-sentinel-3", "data-sentinel-4", "data-sentinel-5"],
+            ["data-1", "data-2", "data-sentinel-1", "data-sentinel-2", "data-sentinel-3", "data-sentinel-4", "data-sentinel-5"],
             redis.Nodes.Select(n => n.Name));
         Assert.Equal(redis.Nodes, builder.Resources.OfType<IRedisNodeResource>());
         Assert.Equal([], Waits(redis.Nodes[0]));
-        Assert.Equal(["data-redis-1"], Waits(redis.Nodes[1]));
-        Assert.All(redis.Nodes.Skip(2), sentinel => Assert.Equal(["data-redis-1", "data-redis-2"], Waits(sentinel)));
+        Assert.Equal(["data-1"], Waits(redis.Nodes[1]));
+        Assert.All(redis.Nodes.Skip(2), sentinel => Assert.Equal(["data-1", "data-2"], Waits(sentinel)));
         Assert.Equal(4, redis.Options.EffectiveQuorum);
 
         Assert.Equal(TimeSpan.FromSeconds(20), builder.CreateResourceBuilder(redis).WithDownAfter(TimeSpan.FromSeconds(20))
@@ -196,7 +196,7 @@ public sealed class ModelTests
         var locks = builder.AddRedlockNodes("locks", 5).WithPassword(builder.AddParameter("lock-password", "s3cret", secret: true))
             .Resource;
 
-        Assert.Equal(["locks-lock-1", "locks-lock-2", "locks-lock-3", "locks-lock-4", "locks-lock-5"], locks.Nodes.Select(n => n.Name));
+        Assert.Equal(["locks-1", "locks-2", "locks-3", "locks-4", "locks-5"], locks.Nodes.Select(n => n.Name));
         Assert.All(locks.Nodes, node => Assert.Empty(Waits(node)));
         Assert.Equal(
             string.Join(',', locks.Nodes.Select(n => $"{{{n.Name}.bindings.tcp.host}}:{{{n.Name}.bindings.tcp.port}}"))

@@ -21,7 +21,7 @@ public sealed class RegionsModelTests
 
         var regions = Assert.Single(app.Resources.OfType<RedisRegionsResource>());
         Assert.Equal(("redis-regions", "us", "eu"), (regions.Name, regions.ActiveRegion, regions.StandbyRegion));
-        Assert.Equal(["redis-redis-1", "redis-redis-2", "redis-sentinel-1", "redis-sentinel-2", "redis-sentinel-3"],
+        Assert.Equal(["redis-1", "redis-2", "redis-sentinel-1", "redis-sentinel-2", "redis-sentinel-3"],
             regions.Active.Nodes.Select(n => n.Name));
         Assert.Equal(regions.Active.Nodes.Select(n => n.Name.Replace("redis-", "redis-eu-", StringComparison.Ordinal)
             .Replace("redis-eu-redis-eu-", "redis-eu-redis-", StringComparison.Ordinal)), regions.Standby.Nodes.Select(n => n.Name));

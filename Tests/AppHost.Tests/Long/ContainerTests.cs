@@ -34,16 +34,16 @@ public sealed class ContainerTests
             await database.StringSetAsync("key", "value");
             Assert.Equal(2, (long)await database.ExecuteAsync("WAIT", 2, 10000));
 
-            Assert.Equal("solo-redis-1 was killed; it was the primary.", await CommandAsync(app, "solo", "crash-primary", bound.Token));
+            Assert.Equal("solo-1 was killed; it was the primary.", await CommandAsync(app, "solo", "crash-primary", bound.Token));
             await Eventually.TrueAsync(async () => await database.StringSetAsync("after", "value"), "the new primary accepts writes",
                 TimeSpan.FromMinutes(1));
             Assert.Equal("value", await database.StringGetAsync("key"));
             await ShownAsync(app, "solo", s => Property(s, "redis.failovers") is 1, bound.Token);
 
             // The new container has the same address as the killed one. It must never be reported as a second primary.
-            var primaries = StartedAppHost.PrimariesUntilInSyncAsync(app, "solo-redis-1", bound.Token);
-            await CommandAsync(app, "solo-redis-1", "start", bound.Token);
-            await ShownAsync(app, "solo-redis-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up",
+            var primaries = StartedAppHost.PrimariesUntilInSyncAsync(app, "solo-1", bound.Token);
+            await CommandAsync(app, "solo-1", "start", bound.Token);
+            await ShownAsync(app, "solo-1", s => s.ResourceType == "Redis replica" && Property(s, "redis.link") is "up",
                 bound.Token);
             Assert.Equal(0, await primaries);
             await ShownAsync(app, "solo", s => Property(s, "redis.replicas_in_sync") is "2 of 2", bound.Token);
@@ -70,12 +70,12 @@ public sealed class ContainerTests
         await connection.GetDatabase().StringSetAsync("key", "value");
         Assert.Equal(2, (long)await connection.GetDatabase().ExecuteAsync("WAIT", 2, 10000));
 
-        await CommandAsync(app, "redis-redis-1", "restart", bound.Token);
+        await CommandAsync(app, "redis-1", "restart", bound.Token);
 
         await Eventually.TrueAsync(
             async () => await connection.GetDatabase().StringGetAsync("key") == "value", "the restarted primary has the acknowledged write",
             TimeSpan.FromMinutes(1));
-        await ShownAsync(app, "redis", s => Property(s, "redis.primary") is "redis-redis-1" && Property(s, "redis.failovers") is 0,
+        await ShownAsync(app, "redis", s => Property(s, "redis.primary") is "redis-1" && Property(s, "redis.failovers") is 0,
             bound.Token);
     }
 
@@ -94,7 +94,7 @@ public sealed class ContainerTests
                 await connection.GetDatabase().StringSetAsync("key", "value");
                 Assert.Equal(2, (long)await connection.GetDatabase().ExecuteAsync("WAIT", 2, 10000));
                 primary = Property(await ShownAsync(app, "kept", _ => true, bound.Token), "redis.primary") as string;
-                Assert.NotEqual("kept-redis-1", primary);
+                Assert.NotEqual("kept-1", primary);
             }
 
             (app, redis) = Build();
@@ -145,7 +145,7 @@ public sealed class ContainerTests
             await host.PutAsync("container-chair", 1000);
             var placed = new List<string> { await host.PlaceAsync("88", "container-chair") };
             var primary = Property(await host.ShownAsync("redis", s => Property(s, "redis.primary") is string name
-                && name.StartsWith("redis-redis-", StringComparison.Ordinal)), "redis.primary");
+                && name.StartsWith("redis-", StringComparison.Ordinal)), "redis.primary");
 
             var kill = host.CommandAsync("redis", "crash-primary");
             while (placed.Count < 20 || Property(await host.ShownAsync("redis", _ => true), "redis.failovers") is 0)

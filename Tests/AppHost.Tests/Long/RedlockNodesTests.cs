@@ -28,14 +28,14 @@ public sealed class RedlockNodesTests
         Assert.Equal(5, all.EndPoints.Count);
         Assert.Equal(5, await TakenAsync("before"));
 
-        await CommandAsync("locks-lock-1", "freeze");
-        await CommandAsync("locks-lock-2", "crash");
+        await CommandAsync("locks-1", "freeze");
+        await CommandAsync("locks-2", "crash");
         await AnsweringAsync("3 of 5");
         Assert.Equal(3, await TakenAsync("meanwhile"));
         Assert.Equal(3, await TakenAsync("meanwhile", expected: false));
 
-        await CommandAsync("locks-lock-1", "unfreeze");
-        await CommandAsync("locks-lock-2", "start");
+        await CommandAsync("locks-1", "unfreeze");
+        await CommandAsync("locks-2", "start");
         await AnsweringAsync("5 of 5");
         // The restarted lock node must still have all of its locks.
         Assert.Equal(5, await TakenAsync("before", expected: false));

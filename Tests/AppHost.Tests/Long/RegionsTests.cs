@@ -41,7 +41,7 @@ public sealed class RegionsTests
         Assert.False((await CommandAsync("redis-regions", "promote")).Success);
 
         // Simulates the loss of the active region: all its Redis servers crash at the same time, and its agent stops.
-        await Task.WhenAll(new[] { "redis-redis-1", "redis-redis-2" }.Select(async server => Assert.True((await CommandAsync(server, "crash")).Success)));
+        await Task.WhenAll(new[] { "redis-1", "redis-2" }.Select(async server => Assert.True((await CommandAsync(server, "crash")).Success)));
         await app.ResourceCommands.ExecuteCommandAsync("region-agent-us", KnownResourceCommands.StopCommand, bound.Token);
         await app.ResourceNotifications.WaitForResourceAsync("redis-regions",
             e => e.Snapshot.Commands.Any(c => c.Name == "promote" && c.State == ResourceCommandState.Enabled), bound.Token);
@@ -51,10 +51,10 @@ public sealed class RegionsTests
         await Eventually.HoldsAsync(async () => Assert.Equal(HttpStatusCode.Created, await OrderAsync("ORDERS_URL_STANDBY", "2")),
             "the standby accepts orders", StartedAppHost.Bound);
         await app.ResourceNotifications.WaitForResourceAsync("redis-eu",
-            e => e.Snapshot.Properties.Any(p => p.Name == "redis.primary" && p.Value is "redis-eu-redis-1"), bound.Token);
+            e => e.Snapshot.Properties.Any(p => p.Name == "redis.primary" && p.Value is "redis-eu-1"), bound.Token);
 
         // The lost servers return with their old data, which may contain writes that the other region never received.
-        foreach (var resource in new[] { "redis-redis-1", "redis-redis-2", "region-agent-us" })
+        foreach (var resource in new[] { "redis-1", "redis-2", "region-agent-us" })
         {
             await app.ResourceCommands.ExecuteCommandAsync(resource, KnownResourceCommands.StartCommand, bound.Token);
         }

@@ -14,8 +14,18 @@ public sealed class PackageTests(PackedPackages packages)
     [Fact]
     public void These_and_no_others_are_packed_with_their_symbols()
         => Assert.Equal(
-            s_packages.SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" }),
+            s_packages.SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" })
+                .Append($"AspireRedis.Templates.{packages.Version}.nupkg").Order(StringComparer.Ordinal),
             Directory.EnumerateFiles(packages.Feed).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal));
+
+    [Fact]
+    public void Client_package_brings_the_schema_of_its_settings()
+    {
+        using var zip = ZipFile.OpenRead(Path.Combine(packages.Feed, $"AspireRedis.AspNetCore.{packages.Version}.nupkg"));
+
+        Assert.NotNull(zip.GetEntry("ConfigurationSchema.json"));
+        Assert.NotNull(zip.GetEntry("buildTransitive/net10.0/AspireRedis.AspNetCore.targets"));
+    }
 
     [Theory]
     [InlineData("AspireRedis.AspNetCore", "src/AspNetCore")]

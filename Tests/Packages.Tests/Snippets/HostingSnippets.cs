@@ -54,13 +54,11 @@ internal static class HostingSnippets
         #endregion
     }
 
-    public static void Publishing(IDistributedApplicationBuilder builder, IResourceBuilder<DotnetProjectResource> api)
+    public static void Server(IDistributedApplicationBuilder builder, IResourceBuilder<DotnetProjectResource> api)
     {
-        #region published
-        IResourceBuilder<IResourceWithConnectionString> redis = builder.ExecutionContext.IsPublishMode
-            ? builder.AddConnectionString("redis")
-            : builder.AddRedisSentinel("redis").WithPassword().WithDataVolume();
-        api.WithReference(redis);
+        #region server
+        var redis = builder.AddRedisServer("redis").WithDataVolume();
+        api.WithReference(redis).WaitFor(redis).WithOperatorPage();
         #endregion
     }
 }

@@ -27,9 +27,10 @@ public sealed partial class LayerTests
     };
 
     private static readonly string[] s_usualNamespaces =
-        ["AspireRedis.Coordination", "AspireRedis.Hosting", "Microsoft.AspNetCore.Builder", "Microsoft.Extensions.Hosting"];
+        ["Aspire.Hosting", "AspireRedis.Coordination", "AspireRedis.Hosting", "Microsoft.AspNetCore.Builder", "Microsoft.Extensions.Hosting"];
 
-    private static readonly List<Package> s_packages = [.. SourceTree.Files(".csproj").Select(Package.Read).OfType<Package>()];
+    private static readonly List<Package> s_packages = [.. SourceTree.Files(".csproj")
+        .Where(path => path.StartsWith("src/", StringComparison.Ordinal)).Select(Package.Read).OfType<Package>()];
 
     [Fact]
     public void Folders_use_only_lower_layers()

@@ -40,7 +40,7 @@ public sealed partial class SnapshotTests
     private static IEnumerable<string> Matches(params Regex[] patterns)
         => Product().SelectMany(text => patterns.SelectMany(pattern => pattern.Matches(text)).Select(match => match.Groups["name"].Value));
 
-    [GeneratedRegex("^(Tests|Benchmarks|samples)/")]
+    [GeneratedRegex("^(Tests|Benchmarks|samples|templates)/")]
     private static partial Regex NoProduct();
 
     [GeneratedRegex("""(Create(Observable)?(Counter|Histogram|Gauge|UpDownCounter)(<\w+>)?|Diagnostics\.Duration)\(\s*"(?<name>[^"]+)""")]
@@ -58,7 +58,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""const string (Setting|Section|\w*Variable|Key|(Topology|Mode|Tls|Latency)Key) = "(?<name>[A-Z][^"]+)""")]
     private static partial Regex SettingConstant();
 
-    [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]
+    [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition|CoordinationSettings))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]
     private static partial Regex OptionsClass();
 
     [GeneratedRegex("""^    public (required )?[^\s(]+(<[^(]*>)?\?? (?<name>\w+)(\s*=> _| \{ get; (set|init);|\s*\{\s*get( =>|\s*\{)[^}]*set)""",

@@ -34,7 +34,9 @@ public sealed partial class SourceTreeTests
     public void Every_project_is_in_the_solution()
     {
         // Only a benchmark builds this project, so that nobody else has to download its packages.
-        var projects = SourceTree.Files(".csproj").Except(["Benchmarks/SqlShop/SqlShop.csproj"]).ToList();
+        var projects = SourceTree.Files(".csproj").Except(["Benchmarks/SqlShop/SqlShop.csproj"])
+            // The template's projects need the packed packages.
+            .Where(path => !path.StartsWith("templates/content/", StringComparison.Ordinal)).ToList();
         Assert.NotEmpty(projects);
         var solution = string.Join('\n', SourceTree.Lines("AspireRedis.sln")).Replace('\\', '/');
         AssertNone(projects.Where(path => !solution.Contains($"\"{path}\"", StringComparison.Ordinal)));

@@ -3,6 +3,7 @@ using AspireRedis.AspNetCore.Operations;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -30,6 +31,7 @@ public static class OperatorPageExtensions
     {
         ArgumentNullException.ThrowIfNull(routes);
         var (options, services) = (new OperatorPageOptions(), routes.ServiceProvider);
+        options.TraceUrl = services.GetRequiredService<IConfiguration>().GetValue<Uri>("Operations:TraceUrl");
         configure?.Invoke(options);
         options.ViewPolicy ??= options.ActionPolicy;
         if (options.ViewPolicy is null && !services.GetRequiredService<IHostEnvironment>().IsDevelopment())

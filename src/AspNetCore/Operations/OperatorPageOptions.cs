@@ -27,7 +27,10 @@ public sealed class OperatorPageOptions
     /// </summary>
     public ISet<string> HiddenFields { get; } = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
 
-    /// <summary>Gets or sets the URL to which the page appends a trace id, to link to the trace. Default: null, for no links.</summary>
+    /// <summary>
+    /// Gets or sets the URL to which the page appends a trace id, to link to the trace; null for no links. Default: the setting
+    /// <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
+    /// </summary>
     public Uri? TraceUrl { get; set; }
 
     /// <summary>Gets or sets the connection name of the deployment to show. Null, the default, means the first deployment.</summary>

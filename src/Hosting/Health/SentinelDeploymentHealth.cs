@@ -39,6 +39,11 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             status.Show("redis.replicas_in_sync", "Replicas in sync", "unknown");
         }
 
+        if (options.Sentinels == 0)
+        {
+            return status;
+        }
+
         var ready = reports.Values.Count(r => r?.Sentinel is { Obstacle: null });
         status.Show(
             "redis.sentinels_usable",

@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;

@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;
 using AspireRedis.Topology;
@@ -52,7 +53,11 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     public IReadOnlyList<IRedisNodeResource> Nodes { get; internal set; } = [];
 
     /// <inheritdoc/>
-    public ReferenceExpression ConnectionStringExpression => ConnectionStringFor(null);
+    public ReferenceExpression ConnectionStringExpression
+        => Published?.ConnectionStringExpression ?? ConnectionStringFor(null);
+
+    /// <summary>Gets or sets the connection string that replaces the nodes in publish mode; null in run mode.</summary>
+    internal IResourceWithConnectionString? Published { get; set; }
 
     /// <summary>Gets the additional Redis users, which were added with <see cref="RedisDeploymentBuilderExtensions.WithUser"/>.</summary>
     internal IReadOnlyList<RedisUser> Users { get; set; } = [];
@@ -143,7 +148,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <summary>Returns the name of a node's resource.</summary>
     internal string NameOf(RedisNode node) => ResourceOf(node).Name;
 
-    internal string ResourceNameOf(string nodeName) => $"{Name}-{nodeName}";
+    /// <summary>Returns a name such as <c>cache-1</c> for a server, or <c>cache-sentinel-1</c> and <c>cache-shard-1-1</c>.</summary>
+    internal string ResourceNameOf(string nodeName)
+        => nodeName.Split('-') is ["redis" or "lock", var number] ? $"{Name}-{number}" : $"{Name}-{nodeName}";
 
     internal RedisNode NodeOf(IRedisNodeResource resource) => Layout.Nodes.First(n => n.Name == resource.NodeName);
 
@@ -194,7 +201,7 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     }
 
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
-        => ConnectionProperties(null);
+        => Published is null ? ConnectionProperties(null) : [];
 
     internal IEnumerable<KeyValuePair<string, ReferenceExpression>> ConnectionProperties(string? user)
     {

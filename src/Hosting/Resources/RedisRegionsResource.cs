@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using System.Net.Sockets;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Hosting.Resources;

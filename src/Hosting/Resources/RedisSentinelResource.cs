@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Hosting.Resources;
@@ -54,7 +55,7 @@ public sealed class RedisSentinelResource : RedisTopologyResource
         return options with { Standby = new RedisStandby(primary, active.Options.Users!) };
     }
 
-    internal override string TypeName => "Redis Sentinel deployment";
+    internal override string TypeName => Options.Sentinels > 0 ? "Redis Sentinel deployment" : "Redis";
 
     internal override bool NodesReachEachOther => true;
 
