@@ -51,7 +51,7 @@ public sealed class ConventionTests
             EnvironmentOf("one").Select(variable => variable.Value.GetString()));
         var variable = Assert.Single(EnvironmentOf("two"));
         Assert.Equal("ConnectionStrings__redis", variable.Name);
-        Assert.Equal("{redis-api.value}", variable.Value.GetString());
+        Assert.Equal("{redis-api.connectionString}", variable.Value.GetString());
 
         List<JsonProperty> EnvironmentOf(string name) => [.. resources.GetProperty(name).GetProperty("env").EnumerateObject()];
     }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Aspire.Hosting;
 using AspireRedis.Harness;
 using AspireRedis.Hosting;
 using AspireRedis.Hosting.Resources;

@@ -1,3 +1,4 @@
+using Aspire.Hosting;
 using AspireRedis.Hosting;
 using Xunit;
 
