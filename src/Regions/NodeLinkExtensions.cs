@@ -7,7 +7,7 @@ namespace AspireRedis.Regions;
 internal static class NodeLinkExtensions
 {
     /// <summary>Returns true if a node caused the exception, and the caller did not cancel the operation.</summary>
-    public static bool IsNodeFailure(this Exception e, CancellationToken cancellationToken = default)
+    public static bool IsNodeFailure(this Exception e, CancellationToken cancellationToken)
         => !cancellationToken.IsCancellationRequested && (e is IOException or TimeoutException || e.IsRedisError());
 
     /// <summary>Sends a command whose reply is a text or null.</summary>

@@ -373,7 +373,7 @@ public sealed class RegionOperator : IAsyncDisposable
         {
             await promotion.RunAsync(head.Link, lease, activity, CancellationToken.None).ConfigureAwait(false);
         }
-        catch (Exception e) when (e.IsNodeFailure())
+        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
             throw new RegionException(
                 $"The promotion of region '{region}' is not complete, but its agent continues it. "

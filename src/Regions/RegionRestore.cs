@@ -70,7 +70,7 @@ internal sealed partial class RegionRestore(RegionServers region, RegionServers 
             var duration = Stopwatch.GetElapsedTime(started);
             return new RegionRestoreResult(region.Name, active.Epoch, keys, replicas, duration);
         }
-        catch (Exception e) when (e.IsNodeFailure())
+        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
             var message = hasWritten
                 ? $"Only a part of the backup was restored. Empty both regions before the next attempt. {e.Message}"

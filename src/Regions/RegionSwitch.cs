@@ -212,7 +212,7 @@ internal sealed class RegionSwitch(
         {
             lease = await TransferLeaseAsync(active).ConfigureAwait(false);
         }
-        catch (Exception e) when (e is RegionException || e.IsNodeFailure())
+        catch (Exception e) when (e is RegionException || e.IsNodeFailure(CancellationToken.None))
         {
             failure = e;
         }
@@ -290,7 +290,7 @@ internal sealed class RegionSwitch(
             regions.RecordStep("demoted", activity);
             return resumedAt;
         }
-        catch (Exception e) when (e.IsNodeFailure())
+        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
             throw new RegionException(
                 $"The switch to region '{to.Name}' is not complete, but its agent continues it: {e.Message}",
@@ -309,7 +309,7 @@ internal sealed class RegionSwitch(
                 ["DEL", RegionPermit.HandOverKey, RegionPermit.LastReleasesKey],
                 ["CONFIG", "SET", PingSetting, ping]).ConfigureAwait(false);
         }
-        catch (Exception e) when (e.IsNodeFailure())
+        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
             // Does not make the Sentinels monitor this primary, because it may be down. The Sentinels would then not know its replicas, and
             // could never start a failover. If the primary responds again, the agent makes them monitor it. Otherwise, the agent promotes
@@ -348,7 +348,7 @@ internal sealed class RegionSwitch(
 
             return resumedAt;
         }
-        catch (Exception e) when (e.IsNodeFailure())
+        catch (Exception e) when (e.IsNodeFailure(CancellationToken.None))
         {
             logger.LogWarning(
                 "{Former} does not replicate from {Head} yet. Its agent will try again: {Reason}",
