@@ -4,7 +4,6 @@ using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 using AspireRedis.Harness;
-using AspireRedis.Hosting;
 using StackExchange.Redis;
 using Xunit;
 
