@@ -136,7 +136,8 @@ public sealed class LocalRedis : LocalDeployment
         if (isNew && Topology.Options is { Standby: null, OnlyLockNodes: false })
         {
             // Waits for the replicas before it starts the Sentinels. A Sentinel looks for replicas at startup, and then only every 10 s.
-            await Poll.UntilAsync(async token => _probe.FindServerProblem(Topology.Primary, await _probe.ReportAsync(token, Topology.Servers)),
+            await Poll.UntilAsync(
+                async token => _probe.FindServerProblem(Topology.Primary, await _probe.ReportAsync(token, Topology.Servers)),
                 DefaultBound, "the replicas are in sync", cancellationToken);
         }
 

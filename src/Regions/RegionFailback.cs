@@ -77,7 +77,9 @@ internal sealed class RegionFailback(RegionServers lost, RegionServers active, R
             {
                 // Both changes are in one transaction. If this process died between them, the region would reject all writes after its next
                 // promotion.
-                await lost.FollowOtherAsync(former, primaryAddress, active.Region, permit.Epoch, cancellationToken, allowWrites).ConfigureAwait(false);
+                await lost
+                    .FollowOtherAsync(former, primaryAddress, active.Region, permit.Epoch, cancellationToken, allowWrites)
+                    .ConfigureAwait(false);
             }
 
             regions.RecordStep("following", activity);
