@@ -1,4 +1,5 @@
 using System.Net;
+using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
 
 namespace AspireRedis.Topology;
@@ -7,7 +8,9 @@ namespace AspireRedis.Topology;
 internal sealed record RedisNodeReport
 {
     /// <summary>Gets the state of a server or a lock node; null for a Sentinel.</summary>
-    public ReplicationInfo? Server { get; init; }
+    public ServerReading? Reading { get; init; }
+
+    public ReplicationInfo? Server => Reading?.Replication;
 
     /// <summary>Gets the report of a Sentinel that monitors a primary; otherwise, null.</summary>
     public SentinelView? Sentinel { get; init; }
@@ -37,5 +40,6 @@ internal sealed record RedisNodeReport
     public long ConfigEpoch => Sentinel?.Epoch ?? Cluster?.Self.Epoch ?? 0;
 
     /// <summary>Gets the slots that a cluster node claims; null outside a cluster.</summary>
-    public IReadOnlyList<RedisSlotRange>? Slots => Cluster?.Self.Slots.Select(r => new RedisSlotRange(r.First, r.Last)).ToList();
+    public IReadOnlyList<RedisSlotRange>? Slots
+        => Cluster?.Self.Slots.Select(r => new RedisSlotRange(r.First, r.Last)).ToList();
 }

@@ -1,4 +1,4 @@
-using AspireRedis.Hosting;
+using Aspire.Hosting;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Full;

@@ -1,8 +1,8 @@
+using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
 using Aspire.Hosting.Testing;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Connection;
-using AspireRedis.Hosting;
 using Xunit;
 
 namespace AspireRedis.AppHost.Tests.Long;

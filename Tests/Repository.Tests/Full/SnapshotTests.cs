@@ -40,13 +40,13 @@ public sealed partial class SnapshotTests
     private static IEnumerable<string> Matches(params Regex[] patterns)
         => Product().SelectMany(text => patterns.SelectMany(pattern => pattern.Matches(text)).Select(match => match.Groups["name"].Value));
 
-    [GeneratedRegex("^(Tests|Benchmarks|samples)/")]
+    [GeneratedRegex("^(Tests|Benchmarks|samples|templates)/")]
     private static partial Regex NoProduct();
 
     [GeneratedRegex("""(Create(Observable)?(Counter|Histogram|Gauge|UpDownCounter)(<\w+>)?|Diagnostics\.Duration)\(\s*"(?<name>[^"]+)""")]
     private static partial Regex Instrument();
 
-    [GeneratedRegex("""(StartActivity|StartClientSpan|(?:Operate|Activate)Async|StartScript|[^\w.]Start)\((ActivityKind[^;]*name: )?\$?"(?<name>[^"]+)""")]
+    [GeneratedRegex("""(StartActivity|StartClientSpan|(?:Operate|Activate)Async|StartScript|[^\w.]Start)\(\s*(ActivityKind[^;]*name: )?\$?"(?<name>[^"]+)""")]
     private static partial Regex Span();
 
     [GeneratedRegex("""const string \w*(MeterName|SourceName|Name) = "(?<name>AspireRedis[^"]*)""")]
@@ -58,7 +58,7 @@ public sealed partial class SnapshotTests
     [GeneratedRegex("""const string (Setting|Section|\w*Variable|Key|(Topology|Mode|Tls|Latency)Key) = "(?<name>[A-Z][^"]+)""")]
     private static partial Regex SettingConstant();
 
-    [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]
+    [GeneratedRegex("""(class|record) (?<name>\w+(Options|Definition|CoordinationSettings))\b(?<body>.*?)(^}|\z)""", RegexOptions.Singleline | RegexOptions.Multiline)]
     private static partial Regex OptionsClass();
 
     [GeneratedRegex("""^    public (required )?[^\s(]+(<[^(\n]*>)?\?? (?<name>\w+)(\s*=> _| \{ get; (set|init);|\s*\{\s*get( =>|\s*\{)[^}]*set)""",
