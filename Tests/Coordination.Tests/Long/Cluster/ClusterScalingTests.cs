@@ -115,7 +115,7 @@ public sealed class ClusterScalingTests
 
     private static Task<TestHost> StartAsync(LocalCluster cluster) => TestHost.StartAsync(cluster.ConnectionString, redis => redis
         .Named("scaled", s_partitions)
-        .ConfigureRecord<Handled>(record => record.Partitions = s_partitions)
+        .Record<Handled>(record => record.Options.Partitions = s_partitions)
         .AddHandler<Credited, Counting>("g"));
 
     private static async Task<RedisNode> SubscribedNodeAsync(LocalCluster cluster)
