@@ -39,7 +39,7 @@ public sealed partial class ExceptionFamilyTests : TestHosts
     [Fact]
     public void Documented_table_describes_every_exception()
     {
-        var page = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "availability.md"));
+        var page = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "errors.md"));
         var documented = Row().Matches(page).Select(row => $"{row.Groups[1]} {row.Groups[2]} {row.Groups[3]} {row.Groups[4]}");
         var examples = s_failures.Values.OfType<CoordinationException>().ToList();
         var family = typeof(CoordinationException).Assembly.GetTypes().Where(type => type.IsSubclassOf(typeof(CoordinationException)));
