@@ -46,10 +46,10 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
         await using var client = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);
         var last = await NextAsync(client, "forgotten", 0);
-        foreach (var node in client.Nodes)
-        {
-            Assert.True(await node.KeyDeleteAsync("{forgotten}:fence"));
-        }
+        var wasDeleted = await Task.WhenAll(client.Nodes.Select(node => node.KeyDeleteAsync("{forgotten}:fence")));
+        // A lease needs only a majority, so two nodes may not have received the token yet.
+        Assert.InRange(wasDeleted.Count(deleted => deleted), 3, 5);
+
         await NextAsync(other, "forgotten", last);
     }
 
