@@ -1,0 +1,152 @@
+using System.Security.Cryptography;
+using System.Text;
+using AspireRedis.Coordination.Streams.Consuming;
+using AspireRedis.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Lets a handler make its final commit in a SQL database. See docs/sql.md.</summary>
+public static class InboxExtensions
+{
+    // This only detects events that are published outside the final commit.
+    private static readonly AsyncLocal<DbContext?> s_committing = new();
+
+    /// <summary>
+    /// Runs the final commit as one SQL transaction: the function, <c>SaveChanges</c>, and a mark that the event is
+    /// handled.
+    /// </summary>
+    /// <remarks>
+    /// The function runs again for a duplicate, and if the execution strategy retries, but only one run is committed.
+    /// Each run starts without tracked entities. When the call has returned, the event is not retried, even if the
+    /// handler throws. If the call throws, you may call it again.
+    /// </remarks>
+    /// <param name="context">The context of the delivery.</param>
+    /// <param name="database">The context of the database. It must have no tracked entities and no transaction.</param>
+    /// <param name="transaction">The function. If it throws, nothing is committed.</param>
+    /// <param name="cancellationToken">
+    /// The token to monitor for cancellation requests. A cancelled call may still take effect.
+    /// </param>
+    /// <returns>true if this call committed; false if the event was already handled, so that nothing changed.</returns>
+    /// <exception cref="InvalidOperationException">
+    /// The database has no inbox, tracks entities, or has a transaction. Or the delivery belongs to a batch, has ended,
+    /// or has already made its final commit.
+    /// </exception>
+    public static Task<bool> CommitAsync(
+        this EventContext context,
+        DbContext database,
+        Func<Task> transaction,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(context);
+        ArgumentNullException.ThrowIfNull(transaction);
+        var outbox = OutboxInterceptor.Of(database).Outbox;
+        var delivery = (Delivery)context.Attempt;
+        return delivery.CommitElsewhereAsync(() =>
+        {
+            ThrowIfInUse(database);
+            var mark = new InboxMark
+            {
+                Id = IdOf(delivery, delivery.IsGivingUp),
+                CommitId = Guid.NewGuid(),
+                HandledAt = outbox.Now,
+            };
+            return database.Database.CreateExecutionStrategy().ExecuteAsync(
+                token => CommitOnceAsync(delivery, database, transaction, mark, token), cancellationToken);
+        });
+    }
+
+    internal static bool IsCommitting(DbContext database)
+        => s_committing.Value == database && database.Database.CurrentTransaction is not null;
+
+    private static void ThrowIfInUse(DbContext database)
+    {
+        if (database.Database.CurrentTransaction is not null || System.Transactions.Transaction.Current is not null)
+        {
+            throw new InvalidOperationException("CommitAsync starts its own SQL transaction, but one is already open.");
+        }
+
+        if (database.ChangeTracker.Entries().FirstOrDefault() is { } entry)
+        {
+            throw new InvalidOperationException(
+                $"The context already tracks a {entry.Metadata.DisplayName()}, whose changes a retry would lose. Load "
+                + "and change entities inside the function of CommitAsync. Before it, query with AsNoTracking.");
+        }
+    }
+
+    private static async Task<bool> CommitOnceAsync(
+        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+    {
+        // A group can give up although its last delivery has committed. There is nothing to compensate then.
+        if (delivery.IsRepeated || delivery.IsGivingUp)
+        {
+            var earlier = await FindCommitAsync(database, IdOf(delivery), cancellationToken).ConfigureAwait(false);
+            if (earlier is not null)
+            {
+                return earlier == mark.CommitId;
+            }
+        }
+
+        try
+        {
+            await RunAsync(delivery, database, function, mark, cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception)
+        {
+            // A duplicate fails at its mark, or earlier on the data of the first copy. Or only the reply was lost.
+            database.ChangeTracker.Clear();
+            var winner = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
+            if (winner is null)
+            {
+                throw;
+            }
+
+            return winner == mark.CommitId;
+        }
+    }
+
+    private static async Task RunAsync(
+        Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
+    {
+        var facade = database.Database;
+        var transaction = await facade.BeginTransactionAsync(cancellationToken).ConfigureAwait(false);
+        await using var disposal = transaction.ConfigureAwait(false);
+        s_committing.Value = database;
+        await function().ConfigureAwait(false);
+        delivery.Writes.ThrowIfWriteCameLate();
+        if (facade.CurrentTransaction != transaction)
+        {
+            throw new InvalidOperationException("The function of CommitAsync must not end its SQL transaction.");
+        }
+
+        // The mark comes last, so that the function can neither clear it nor roll it back to a savepoint.
+        database.Add(mark);
+        var usesSavepoints = facade.AutoSavepointsEnabled;
+        try
+        {
+            // Any failure rolls back the whole transaction, so a savepoint would only cost round trips.
+            facade.AutoSavepointsEnabled = false;
+            await database.SaveChangesAsync(cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            facade.AutoSavepointsEnabled = usesSavepoints;
+        }
+
+        await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private static Task<Guid?> FindCommitAsync(DbContext database, Guid id, CancellationToken cancellationToken)
+        => database.Set<InboxMark>()
+            .Where(mark => mark.Id == id)
+            .Select(mark => (Guid?)mark.CommitId)
+            .SingleOrDefaultAsync(cancellationToken);
+
+    // A give-up handler has its own mark, because an operator may requeue the dead letter.
+    private static Guid IdOf(Delivery delivery, bool isGivingUp = false)
+    {
+        var name = Encoding.UTF8.GetBytes($"{isGivingUp}:{delivery.Marks.Keys.HomeKey}");
+        return new Guid(SHA256.HashData(name).AsSpan(0, 16));
+    }
+}

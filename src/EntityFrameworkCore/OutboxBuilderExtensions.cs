@@ -1,0 +1,77 @@
+using AspireRedis.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Provides the two calls that set up an outbox and an inbox. See docs/sql.md.</summary>
+public static class OutboxBuilderExtensions
+{
+    /// <summary>
+    /// Lets a <see cref="DbContext"/> publish events and commit for handlers. Adds the relay, which runs on one
+    /// instance at a time, and the health check <c>outbox:NAME</c> with the tag <c>ready</c>.
+    /// </summary>
+    /// <typeparam name="TContext">The context. Register it as a service, before or after this call.</typeparam>
+    /// <param name="redis">The deployment that gets the events.</param>
+    /// <param name="name">
+    /// The name of the outbox. It must be the same on all instances, and different for each database.
+    /// </param>
+    /// <param name="configure">Configures the options; null for the defaults.</param>
+    /// <exception cref="ArgumentException">
+    /// The name is empty or already used, the context already has an outbox, or an option is out of range.
+    /// </exception>
+    public static RedisCoordinationBuilder AddOutboxAndInbox<TContext>(
+        this RedisCoordinationBuilder redis, string name, Action<OutboxOptions>? configure = null)
+        where TContext : DbContext
+    {
+        ArgumentNullException.ThrowIfNull(redis);
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+        var options = new OutboxOptions();
+        configure?.Invoke(options);
+        options.Validate();
+
+        var services = redis.Services;
+        if (services.Any(service => service.ServiceType == typeof(Outbox<TContext>)))
+        {
+            throw new ArgumentException($"{typeof(TContext).Name} already has an outbox.", nameof(name));
+        }
+
+        var key = services.KeyOf(redis.ConnectionName);
+        redis.AddLeaderService<OutboxRelay<TContext>>($"outbox:{name}", lease => lease.Ttl = options.LeaseTtl);
+        services.AddSingleton(provider => new Outbox<TContext>(name, options, provider.Deployment(key)));
+        services.AddSingleton<IOutbox>(OutboxOf);
+        services.AddHostedService(
+            provider => ActivatorUtilities.CreateInstance<OutboxMonitor<TContext>>(provider.Deployment(key)));
+        services.ConfigureDbContext<TContext>(
+            (provider, database) => database.AddInterceptors(new OutboxInterceptor(OutboxOf(provider))));
+        if (!options.DisableHealthChecks)
+        {
+            var check = new HealthCheckRegistration($"outbox:{name}", OutboxOf, HealthStatus.Degraded, ["ready"]);
+            services.AddHealthChecks().Add(check);
+        }
+
+        return redis;
+
+        static Outbox OutboxOf(IServiceProvider provider) => provider.GetRequiredService<Outbox<TContext>>();
+    }
+
+    /// <summary>Adds the tables <c>redis_outbox</c>, <c>redis_outbox_locks</c> and <c>redis_inbox</c> to a model.</summary>
+    /// <param name="model">The builder that <c>OnModelCreating</c> receives.</param>
+    public static ModelBuilder AddOutboxAndInbox(this ModelBuilder model)
+    {
+        ArgumentNullException.ThrowIfNull(model);
+        // This overrides an application's convention for the length of all strings.
+        const int Unlimited = -1;
+
+        var events = model.Entity<OutboxEvent>().ToTable("redis_outbox");
+        events.Property(row => row.Stream).HasMaxLength(Unlimited);
+        events.Property(row => row.Content).HasMaxLength(Unlimited);
+        events.Property(row => row.Error).HasMaxLength(Unlimited);
+        events.HasIndex(row => row.RetryAt);
+
+        model.Entity<OutboxLock>().ToTable("redis_outbox_locks").Property(row => row.Id).ValueGeneratedNever();
+        model.Entity<InboxMark>().ToTable("redis_inbox").HasIndex(mark => mark.HandledAt);
+        return model;
+    }
+}

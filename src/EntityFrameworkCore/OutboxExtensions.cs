@@ -1,0 +1,96 @@
+using AspireRedis.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Adds events and timers to the outbox of a <see cref="DbContext"/>. See docs/sql.md.</summary>
+/// <remarks>
+/// <c>SaveChanges</c> stores them like any other entity, and they reach Redis if and only if their transaction commits.
+/// No method calls Redis or the database. Like the context, they are not safe for concurrent use.
+/// </remarks>
+public static class OutboxExtensions
+{
+    /// <summary>Adds an event. Events with one ordering key are published in the order of their commits.</summary>
+    /// <param name="database">The context.</param>
+    /// <param name="message">The event. It is serialized at once.</param>
+    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="eventId">The id of the event; null for a new UUID.</param>
+    /// <param name="isRepeatable">
+    /// true if each attempt of a handler, a job or an idempotent request may make this call again. Otherwise, such code
+    /// may make it only in a handler's final commit on this context.
+    /// </param>
+    /// <exception cref="ArgumentException">A key or the id is invalid.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The context has no outbox, or still has the events of a failed <c>SaveChanges</c>. Or the call could be repeated,
+    /// but is not declared repeatable.
+    /// </exception>
+    public static void Publish<T>(
+        this DbContext database,
+        T message,
+        IReadOnlyDictionary<string, string>? headers = null,
+        string? eventId = null,
+        bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.Publish(message, headers, eventId), isRepeatable, message);
+
+    /// <summary>Adds a timer that publishes an event at a given time.</summary>
+    /// <param name="database">The context.</param>
+    /// <param name="message">The event. It is serialized at once.</param>
+    /// <param name="dueAt">The time when the event is due.</param>
+    /// <param name="key">The key by which the timer can be replaced or cancelled; null if it needs none.</param>
+    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void Schedule<T>(
+        this DbContext database,
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null,
+        bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.Schedule(message, dueAt, key, headers), isRepeatable);
+
+    /// <summary>Adds a timer that publishes an event after a delay, which starts now, by this process's clock.</summary>
+    /// <param name="database">The context.</param>
+    /// <param name="message">The event. It is serialized at once.</param>
+    /// <param name="delay">The time until the event is due.</param>
+    /// <param name="key">The key by which the timer can be replaced or cancelled; null if it needs none.</param>
+    /// <param name="headers">The texts for <see cref="EventContext.Headers"/>; null if there are none.</param>
+    /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void Schedule<T>(
+        this DbContext database,
+        T message,
+        TimeSpan delay,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null,
+        bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.Schedule(message, delay, key, headers), isRepeatable);
+
+    /// <summary>Adds the cancellation of a timer. The timer can still fire until the cancellation reaches Redis.</summary>
+    /// <param name="database">The context.</param>
+    /// <param name="key">The key of the timer.</param>
+    /// <param name="isRepeatable">true if each attempt may make this call again; see <see cref="Publish"/>.</param>
+    /// <inheritdoc cref="Publish" path="/exception"/>
+    public static void CancelScheduled<T>(this DbContext database, string key, bool isRepeatable = false)
+        where T : class
+        => Add(database, tx => tx.CancelScheduled<T>(key), isRepeatable);
+
+    private static void Add(
+        DbContext database, Action<IRedisTransaction> write, bool isRepeatable, object? published = null)
+    {
+        var interceptor = OutboxInterceptor.Of(database);
+        var isDeclared = isRepeatable || InboxExtensions.IsCommitting(database);
+        if (UnitOfWork.Current is { } work && !(isDeclared && work.AllowsRepeatableWrites))
+        {
+            throw new InvalidOperationException(
+                "A handler, a job or an idempotent request can run again, and would then publish twice. In a handler, "
+                + "use the outbox inside context.CommitAsync(database, ...). Otherwise, pass isRepeatable: true and a "
+                + "fixed eventId. An endpoint that is one Redis transaction cannot use the outbox.");
+        }
+
+        interceptor.EventsOf(database).Add(interceptor.Outbox.CreateRow(write, published));
+    }
+}

@@ -1,0 +1,41 @@
+using AspireRedis.Coordination.Diagnostics;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The options of an outbox and its inbox. Not safe for concurrent use.</summary>
+public sealed class OutboxOptions
+{
+    /// <summary>
+    /// Gets or sets how often the relay checks the outbox if no commit wakes it, for example because the writer has
+    /// crashed. Default 5 s, from 10 ms to 30 days.
+    /// </summary>
+    public TimeSpan PollInterval { get; set; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>
+    /// Gets or sets the time after which another instance replaces a relay that has crashed. Default 10 s, in the
+    /// range of <see cref="LeaseOptions.Ttl"/>.
+    /// </summary>
+    public TimeSpan LeaseTtl { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// Gets or sets the age of the oldest event above which the health check is degraded. Default 1 min, from 1 ms to
+    /// 30 days.
+    /// </summary>
+    public TimeSpan MaxLag { get; set; } = TimeSpan.FromMinutes(1);
+
+    /// <summary>
+    /// Gets or sets how long the inbox remembers a handled event. A later delivery takes effect again. Default 7 days,
+    /// from 1 min to 10 years.
+    /// </summary>
+    public TimeSpan InboxRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
+
+    /// <summary>Gets or sets a value indicating whether the health check is left out. Default false.</summary>
+    public bool DisableHealthChecks { get; set; }
+
+    internal void Validate()
+    {
+        OptionRange.CheckTime(PollInterval, TimeSpan.FromMilliseconds(10));
+        OptionRange.CheckTime(MaxLag, TimeSpan.FromMilliseconds(1));
+        OptionRange.CheckTime(InboxRetentionPeriod, TimeSpan.FromMinutes(1), TimeSpan.FromDays(3660));
+    }
+}

@@ -1,0 +1,150 @@
+using System.Globalization;
+using AspireRedis.Coordination;
+using Microsoft.EntityFrameworkCore;
+using Microsoft.EntityFrameworkCore.Infrastructure;
+using Microsoft.EntityFrameworkCore.Storage;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>The events that one context has not saved yet. Not safe for concurrent use.</summary>
+/// <remarks>
+/// The change tracker decides what is saved. This list can be outdated, because the application can clear the tracker,
+/// and a pool reuses the context.
+/// </remarks>
+internal sealed class PendingEvents(DbContext database, Outbox outbox)
+{
+    private readonly List<OutboxEvent> _rows = [];
+
+    // The transaction in which the current SaveChanges has locked its keys; empty for an ambient one.
+    private Guid? _lockedIn;
+    private bool _hasFailed;
+    private bool _awaitsCommit;
+
+    private System.Transactions.Transaction? AmbientTransaction
+        => database.Database.GetEnlistedTransaction() ?? System.Transactions.Transaction.Current;
+
+    public void Add(OutboxEvent row)
+    {
+        if (_hasFailed || (_rows.Count > 0 && !IsUnsaved(_rows[0])))
+        {
+            _rows.RemoveAll(earlier => !IsUnsaved(earlier));
+        }
+
+        if (_hasFailed && _rows.Count > 0)
+        {
+            throw new InvalidOperationException(
+                "The context still has the events of a failed SaveChanges, so they could be published twice. Repeat "
+                + "only SaveChanges, or call ChangeTracker.Clear() before you repeat the work.");
+        }
+
+        var entry = database.Add(row);
+        if (!entry.Property(added => added.Id).IsTemporary)
+        {
+            entry.State = EntityState.Detached;
+            throw new InvalidOperationException(
+                "The database must generate OutboxEvent.Id when it inserts the row, because the id decides the order. "
+                + "Make it an identity column instead of using HiLo.");
+        }
+
+        _rows.Add(row);
+        _hasFailed = false;
+        _lockedIn = null;
+        if (row.KeyHash is not null && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
+        {
+            // EF Core sends a single statement without a transaction, which would release the lock too early.
+            database.Database.AutoTransactionBehavior = AutoTransactionBehavior.Always;
+        }
+
+        // A pool removes these handlers when it takes the context back.
+        database.SavedChanges -= OnSaved;
+        database.SavedChanges += OnSaved;
+        database.SaveChangesFailed -= OnFailed;
+        database.SaveChangesFailed += OnFailed;
+    }
+
+    /// <summary>Returns the statements that lock the events' keys; null if no key needs a lock.</summary>
+    /// <remarks>
+    /// An inserted key blocks other inserts until its transaction ends, even if the row is deleted again. The events of
+    /// a key therefore get their ids in the order of their commits.
+    /// </remarks>
+    public string? TakeLockSql()
+    {
+        var transaction = database.Database.CurrentTransaction?.TransactionId ?? Guid.Empty;
+        if (_lockedIn == transaction)
+        {
+            return null;
+        }
+
+        _rows.RemoveAll(row => !IsUnsaved(row));
+        var isAtomic = transaction != Guid.Empty || AmbientTransaction is not null;
+        if (_rows.Count > 0 && !isAtomic && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.Never)
+        {
+            throw new InvalidOperationException(
+                "Events need a transaction, but AutoTransactionBehavior is Never. Begin a transaction first.");
+        }
+
+        _lockedIn = transaction;
+        // All writers lock in the same order, which prevents deadlocks.
+        var keys = _rows.Select(row => row.KeyHash).OfType<long>().Distinct().Order()
+            .Select(key => key.ToString(CultureInfo.InvariantCulture))
+            .ToList();
+        if (keys.Count == 0)
+        {
+            return null;
+        }
+
+        var sql = database.GetService<ISqlGenerationHelper>();
+        var locks = database.Model.FindEntityType(typeof(OutboxLock))!;
+        var table = sql.DelimitIdentifier(locks.GetTableName()!, locks.GetSchema());
+        var column = sql.DelimitIdentifier(locks.GetProperty(nameof(OutboxLock.Id)).GetColumnName());
+        return $"INSERT INTO {table} ({column}) VALUES ({string.Join("), (", keys)}); "
+            + $"DELETE FROM {table} WHERE {column} IN ({string.Join(", ", keys)})";
+    }
+
+    public void OnCommitted()
+    {
+        if (_awaitsCommit)
+        {
+            _awaitsCommit = false;
+            outbox.WakeRelay();
+        }
+    }
+
+    private bool IsUnsaved(OutboxEvent row) => database.Entry(row).State == EntityState.Added;
+
+    private void OnFailed(object? sender, SaveChangesFailedEventArgs e)
+    {
+        _hasFailed = true;
+        _lockedIn = null;
+    }
+
+    private void OnSaved(object? sender, SavedChangesEventArgs e)
+    {
+        _hasFailed = false;
+        _lockedIn = null;
+        if (_rows.Count == 0)
+        {
+            return;
+        }
+
+        if (e.AcceptAllChangesOnSuccess)
+        {
+            // After a rollback, a database can generate the same id again, and the tracker would refuse the new row.
+            _rows.ForEach(row => database.Entry(row).State = EntityState.Detached);
+            _rows.Clear();
+        }
+
+        if (database.Database.CurrentTransaction is not null)
+        {
+            _awaitsCommit = true;
+        }
+        else if (AmbientTransaction is { } ambient)
+        {
+            ambient.TransactionCompleted += (_, _) => outbox.WakeRelay();
+        }
+        else
+        {
+            outbox.WakeRelay();
+        }
+    }
+}

@@ -1,0 +1,70 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using AspireRedis.Coordination;
+
+namespace AspireRedis.EntityFrameworkCore;
+
+/// <summary>The <see cref="OutboxEvent.Content"/> of a row.</summary>
+/// <remarks>It needs no event class, so an instance of an older version can relay it.</remarks>
+/// <param name="Stream">The name of the stream.</param>
+/// <param name="Partitions">The partitions of the stream; null for the default partition.</param>
+internal sealed record StoredChange(string Stream, Partitions? Partitions = null)
+{
+    /// <summary>Gets the alternating names and values of the entry; null for the cancellation of a timer.</summary>
+    public string[]? Fields { get; init; }
+
+    public bool WakesReaders { get; init; }
+
+    public string? Timer { get; init; }
+
+    public DateTimeOffset DueAt { get; init; }
+
+    public static StoredChange From(Change change, PartitionLayout layout)
+    {
+        var stored = new StoredChange(layout.Name, layout.Partitions);
+        return change switch
+        {
+            Change.Append append => stored with
+            {
+                Fields = Array.ConvertAll(append.Fields, field => field.ToString()),
+                WakesReaders = append.WakesReaders,
+            },
+            Change.Schedule timer => stored with
+            {
+                Fields = Array.ConvertAll(timer.Fields, field => field.ToString()),
+                Timer = timer.Timer,
+                DueAt = timer.DueAt,
+            },
+            _ => stored with { Timer = ((Change.Unschedule)change).Timer },
+        };
+    }
+
+    public static StoredChange Parse(string json)
+        => JsonSerializer.Deserialize(json, StoredChangeJson.Default.StoredChange)
+            ?? throw new JsonException("The content is null.");
+
+    public string ToJson() => JsonSerializer.Serialize(this, StoredChangeJson.Default.StoredChange);
+
+    public Change ToChange(string key)
+    {
+        if (Fields is null)
+        {
+            return new Change.Unschedule(key, Timer ?? throw new JsonException("The content has no event and no timer."));
+        }
+
+        // Redis would refuse such an entry only after it has applied the earlier changes of the commit.
+        if (Fields.Length == 0 || Fields.Length % 2 != 0)
+        {
+            throw new JsonException("The fields are not pairs of names and values.");
+        }
+
+        var fields = Array.ConvertAll(Fields, StreamFields.Raw);
+        return Timer is null
+            ? new Change.Append(key, fields, WakesReaders)
+            : new Change.Schedule(key, Timer, fields, DueAt, Delay: null);
+    }
+}
+
+[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
+[JsonSerializable(typeof(StoredChange))]
+internal sealed partial class StoredChangeJson : JsonSerializerContext;
