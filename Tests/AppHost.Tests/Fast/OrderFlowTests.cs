@@ -44,7 +44,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task The_endpoints_file_says_where_everything_is()
+    public async Task Endpoints_file_lists_the_address_of_every_resource()
     {
         var path = Path.Combine(host.RunDirectory, "endpoints.env");
         await Eventually.TrueAsync(() => File.Exists(path), "the endpoints file is written", StartedAppHost.Bound);
@@ -64,7 +64,7 @@ public sealed class OrderFlowTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task Every_node_is_healthy_shown_below_its_deployment_and_says_its_role()
+    public async Task Dashboard_shows_every_node_as_healthy_under_its_deployment_with_its_role()
     {
         using var bound = new CancellationTokenSource(StartedAppHost.Bound);
         var nodes = host.App.Services.GetRequiredService<DistributedApplicationModel>().Resources.OfType<IRedisNodeResource>().ToArray();

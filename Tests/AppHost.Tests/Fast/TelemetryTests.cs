@@ -8,7 +8,7 @@ namespace AspireRedis.AppHost.Tests.Fast;
 public sealed class TelemetryTests(StartedAppHost host)
 {
     [Fact]
-    public async Task The_dashboard_has_one_trace_from_the_request_to_the_mail_and_a_log_of_the_order()
+    public async Task Dashboard_shows_one_trace_from_request_to_email_and_the_order_log()
     {
         await host.PutAsync("telemetry-chair", 1);
         var order = await host.PlaceAsync("91", "telemetry-chair");
@@ -34,7 +34,7 @@ public sealed class TelemetryTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task Sale_command_shows_waiters()
+    public async Task Sale_command_makes_lock_waiters_appear_in_telemetry()
     {
         host.MetricPeaks.Clear();
         Assert.Equal("3 of 50 buyers got one of the 3 sofas.", await host.CommandAsync("orders-api", "sale"));

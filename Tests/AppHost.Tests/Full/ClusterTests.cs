@@ -10,7 +10,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class ClusterTests
 {
     [Fact]
-    public void Its_nodes_follow_the_options_and_its_connection_string_says_that_it_is_one()
+    public void Cluster_nodes_match_the_options_and_the_connection_string_selects_cluster_mode()
     {
         var builder = OwnModel.Create("executable");
         var cluster = builder.AddRedisCluster("data").WithReplicas(2).WithPassword(builder.AddParameter("secret", "s3cret", secret: true)).Resource;

@@ -11,7 +11,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class FaultTests(StartedAppHost host)
 {
     [Fact]
-    public async Task When_the_primary_crashes_a_replica_takes_over_nothing_is_lost_and_the_dashboard_follows()
+    public async Task Primary_crash_promotes_a_replica_without_data_loss_and_updates_the_dashboard()
     {
         await host.PutAsync("failover-chair", 10);
         var first = StartedAppHost.Property(await host.ShownAsync("redis", s => HasPrimary(s) && s.HealthStatus == HealthStatus.Healthy),
@@ -52,7 +52,7 @@ public sealed class FaultTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task A_planned_switchover_fails_no_request_and_the_dashboard_has_its_span()
+    public async Task Planned_switchover_fails_no_request_and_its_span_appears_on_the_dashboard()
     {
         await host.PutAsync("switchover-chair", 1000);
         var first = StartedAppHost.Property(await host.ShownAsync("redis", HasPrimaryAndReplicas), "redis.primary")!;
@@ -89,7 +89,7 @@ public sealed class FaultTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task A_replica_that_is_cut_off_stays_a_replica_and_catches_up_when_it_is_reconnected()
+    public async Task Disconnected_replica_stays_a_replica_and_catches_up_after_reconnecting()
     {
         var primary = StartedAppHost.Property(await host.ShownAsync("redis",
             s => StartedAppHost.Property(s, "redis.replicas_in_sync") == "2 of 2"), "redis.primary")!;
@@ -110,7 +110,7 @@ public sealed class FaultTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task A_frozen_Sentinel_is_shown_and_goes_on_when_it_is_thawed()
+    public async Task Frozen_Sentinel_is_shown_on_the_dashboard_and_resumes_when_unfrozen()
     {
         await host.CommandAsync("redis-sentinel-3", "freeze");
         await host.ShownAsync("redis-sentinel-3", s => StartedAppHost.Property(s, "redis.frozen") == "True" && Enabled(s, "unfreeze")
@@ -123,7 +123,7 @@ public sealed class FaultTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task A_worker_that_is_stopped_delivers_when_it_is_started_again()
+    public async Task Stopped_worker_delivers_pending_emails_after_a_restart()
     {
         await host.PutAsync("worker-chair", 1);
         await host.CommandAsync("notifications-worker", "stop");

@@ -12,7 +12,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class KeptDataTests
 {
     [Fact]
-    public async Task Start_without_the_data_of_the_primary_is_refused_until_the_named_command_has_run()
+    public async Task Start_is_rejected_after_the_primary_lost_its_data_until_the_repair_command_runs()
     {
         using var directory = new TemporaryDirectory();
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1 });

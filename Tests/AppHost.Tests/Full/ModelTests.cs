@@ -54,7 +54,7 @@ public sealed class ModelTests
     [Theory]
     [InlineData("executable")]
     [InlineData("container")]
-    public async Task Services_wait_for_what_they_need_and_are_watched_over_http(string mode)
+    public async Task Services_wait_for_their_dependencies_and_have_HTTP_health_checks(string mode)
     {
         await using var app = await BuildAsync($"--Redis:Mode={mode}");
         foreach (var (name, needs) in new[]
@@ -73,7 +73,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public async Task A_single_Redis_is_a_container_with_RedisInsight_beside_it_and_the_services_wait_for_no_replica()
+    public async Task Single_topology_runs_one_Redis_container_with_RedisInsight_and_no_replicas()
     {
         await using var app = await BuildAsync("--Redis:Topology=single");
 
@@ -92,7 +92,7 @@ public sealed class ModelTests
     [Theory]
     [InlineData("sentinel")]
     [InlineData("cluster")]
-    public async Task Each_service_is_a_user_of_its_own_and_has_no_other_password(string topology)
+    public async Task Each_service_gets_its_own_Redis_user_and_no_other_password(string topology)
     {
         await using var app = await BuildAsync("--Redis:Mode=executable", $"--Redis:Topology={topology}");
         foreach (var (service, user) in new[]
@@ -107,7 +107,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void A_user_needs_a_deployment_with_a_password_and_rules()
+    public void Adding_a_Redis_user_requires_a_deployment_password_and_ACL_rules()
     {
         var builder = OwnModel.Create("executable");
         var redis = builder.AddRedisSentinel("data");
@@ -125,7 +125,7 @@ public sealed class ModelTests
     [InlineData("Redis:Regions requires Redis:Topology 'sentinel', but it is 'cluster'", "--Redis:Topology=cluster", "--Redis:Regions=true")]
     [InlineData("Orders:Partitions is '0'; it must be a number from 1 to 128", "--Orders:Partitions=0")]
     [InlineData("Redis:Mode must be auto or container", "--Redis:Topology=single", "--Redis:Mode=executable")]
-    public async Task An_unknown_topology_and_one_that_the_mode_cannot_run_are_refused_by_their_names(string message,
+    public async Task Unknown_or_unsupported_topology_is_rejected_with_its_name_in_the_error(string message,
         params string[] settings)
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync(settings));
@@ -137,7 +137,7 @@ public sealed class ModelTests
     [InlineData("4", "--Orders:Partitions=4")]
     [InlineData("8", "--Redis:Topology=cluster")]
     [InlineData("16", "--Redis:Topology=cluster", "--Orders:Partitions=16")]
-    public async Task All_services_get_the_one_number_of_partitions(string number, params string[] settings)
+    public async Task All_services_get_the_same_partition_count(string number, params string[] settings)
     {
         await using var app = await BuildAsync(["--Redis:Mode=executable", .. settings]);
         foreach (var service in (string[])["orders-api", "inventory-api", "notifications-worker"])
@@ -147,14 +147,14 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public async Task An_unknown_mode_is_refused_by_its_name()
+    public async Task Unknown_mode_is_rejected_with_its_name_in_the_error()
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync("--Redis:Mode=cluster"));
         Assert.Contains("Redis:Mode is 'cluster'", error.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task Who_ends_a_server_from_the_dashboard_is_asked_first()
+    public async Task Dashboard_asks_for_confirmation_before_killing_a_server()
     {
         await using var app = await BuildAsync("--Redis:Mode=executable");
         var commands = app.Resources.SelectMany(r => r.Annotations.OfType<ResourceCommandAnnotation>()
@@ -165,7 +165,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void The_number_of_nodes_and_the_order_of_their_first_start_follow_the_options()
+    public void Node_count_and_startup_order_match_the_options()
     {
         var builder = OwnModel.Create("executable");
         var redis = builder.AddRedisSentinel("data").WithReplicas(1).WithSentinels(5, quorum: 4).Resource;
@@ -190,7 +190,7 @@ public sealed class ModelTests
     [Theory]
     [InlineData("executable")]
     [InlineData("container")]
-    public void Lock_nodes_are_independent_and_one_connection_string_lists_them_with_the_password(string mode)
+    public void Lock_nodes_are_independent_and_share_one_connection_string_with_the_password(string mode)
     {
         var builder = OwnModel.Create(mode);
         var locks = builder.AddRedlockNodes("locks", 5).WithPassword(builder.AddParameter("lock-password", "s3cret", secret: true))
@@ -207,7 +207,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void Data_that_is_kept_has_a_volume_per_container_and_only_the_Sentinels_wait()
+    public void Persistent_containers_each_get_a_volume_and_only_Sentinels_wait_for_other_nodes()
     {
         var builder = OwnModel.Create("container");
         var redis = builder.AddRedisSentinel("data").WithDataVolume().WithReplicas(3).Resource;
@@ -220,7 +220,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void Kept_data_of_processes_keeps_the_ports_by_which_the_nodes_know_each_other()
+    public void Persistent_Redis_processes_reuse_their_ports_in_the_next_run()
     {
         using var directory = new TemporaryDirectory();
         var earlierPorts = new Queue<int>(PortsOfAnEarlierRun(6));
@@ -237,7 +237,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public async Task What_is_published_has_the_services_and_a_connection_string_for_the_user_that_each_is()
+    public async Task Published_manifest_has_each_service_with_its_own_connection_string()
     {
         using var directory = new TemporaryDirectory();
         await using var app = await BuildAsync("--operation", "publish", "--publisher", "manifest", "--output-path", directory.Path);
@@ -282,7 +282,8 @@ public sealed class ModelTests
     // After some time, the orchestrator reports that a suspended container is paused.
     [InlineData("Paused", ResourceCommandState.Enabled)]
     [InlineData("Exited", ResourceCommandState.Disabled)]
-    public async Task A_frozen_node_can_be_unfrozen_in_each_state_in_which_it_exists(string state, ResourceCommandState expected)
+    public async Task Unfreeze_command_is_enabled_in_every_state_of_an_existing_node(
+        string state, ResourceCommandState expected)
     {
         await using var app = await BuildAsync("--Redis:Mode=container");
         var node = Assert.Single(app.Resources.OfType<RedisSentinelResource>()).Nodes[0];

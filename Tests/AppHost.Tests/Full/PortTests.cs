@@ -36,7 +36,7 @@ public sealed class PortTests
     [Theory]
     [InlineData(2)]
     [InlineData(3)]
-    public void Node_gets_its_earlier_port_although_another_node_was_given_it_first(int replicas)
+    public void Node_gets_its_previous_port_back_even_if_it_was_first_assigned_to_another_node(int replicas)
     {
         using var directory = new TemporaryDirectory();
         var redis = OwnModel.Create("executable").AddRedisSentinel("data").WithReplicas(replicas);

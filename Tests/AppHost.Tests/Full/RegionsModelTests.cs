@@ -15,7 +15,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class RegionsModelTests
 {
     [Fact]
-    public async Task With_regions_everything_is_there_twice_and_one_agent_works_for_each()
+    public async Task Regions_option_creates_two_deployments_with_one_agent_each()
     {
         await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
 
@@ -45,14 +45,15 @@ public sealed class RegionsModelTests
     [InlineData("Redis:Regions requires Redis:Topology 'sentinel'", "--Redis:Topology=single")]
     [InlineData("Redis:KeepData cannot be combined", "--Redis:Mode=executable", "--Redis:KeepData=true")]
     [InlineData("Redis:LinkLatency is", "--Redis:Mode=executable", "--Redis:LinkLatency=00:01:00")]
-    public async Task What_regions_do_not_go_together_with_is_refused_by_its_name(string message, params string[] settings)
+    public async Task Settings_that_are_incompatible_with_regions_are_rejected_by_name(
+        string message, params string[] settings)
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync(["--Redis:Regions=true", .. settings]));
         Assert.Contains(message, error.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_deployment_has_one_standby_with_another_name_and_no_password_of_its_own()
+    public void Deployment_allows_one_standby_with_a_different_name_and_no_separate_password()
     {
         var builder = OwnModel.Create("executable");
         var witnesses = builder.AddRedlockNodes("witnesses", 3);
@@ -71,7 +72,7 @@ public sealed class RegionsModelTests
     [InlineData("us", "us", ResourceCommandState.Disabled)]
     [InlineData("us", "none", ResourceCommandState.Enabled)]
     [InlineData("none", "none", ResourceCommandState.Disabled)]
-    public async Task A_promotion_is_offered_once_the_lease_of_the_active_region_is_over(string active, string holder,
+    public async Task Promote_command_is_enabled_after_the_lease_of_the_active_region_expires(string active, string holder,
         ResourceCommandState expected)
     {
         await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
@@ -94,7 +95,7 @@ public sealed class RegionsModelTests
     [InlineData("eu", false, "10.0.0.1:6379", 30.0, ResourceCommandState.Disabled)]
     [InlineData("eu", false, null, null, ResourceCommandState.Disabled)]
     [InlineData(null, false, "10.0.0.1:6379", null, ResourceCommandState.Disabled)]
-    public async Task A_failback_is_offered_where_a_region_that_was_lost_is_back_and_follows_nobody(string? holder, bool isInSync,
+    public async Task Failback_command_is_enabled_when_a_lost_region_returns_and_is_not_replicating(string? holder, bool isInSync,
         string? head, double? silent, ResourceCommandState expected)
     {
         var status = new RegionStatus("eu", 2, holder, 3, 3,

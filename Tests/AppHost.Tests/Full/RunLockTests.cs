@@ -8,7 +8,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class RunLockTests
 {
     [Fact]
-    public async Task Second_start_refuses_beside_an_active_one()
+    public async Task Second_AppHost_refuses_to_start_while_the_first_is_running()
     {
         using var directory = new TemporaryDirectory();
         await File.WriteAllTextAsync(Path.Combine(directory.Path, "state"), $"running {Environment.ProcessId}\n");

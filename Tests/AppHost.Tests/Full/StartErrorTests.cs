@@ -10,7 +10,8 @@ public sealed class StartErrorTests
     [Theory]
     [InlineData("redis-server was not found on PATH", "Alternatively, start Docker or Podman.")]
     [InlineData("redis-server was not found on PATH", "set Redis:Mode to auto and start Docker or Podman.", "--Redis:Mode=executable")]
-    public async Task It_is_one_line_without_a_stack_trace(string beginning, string ending, params string[] arguments)
+    public async Task Startup_error_is_printed_on_one_line_without_a_stack_trace(
+        string beginning, string ending, params string[] arguments)
     {
         using var empty = new TemporaryDirectory();
         var start = new ProcessStartInfo(Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",

@@ -7,7 +7,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class TlsTests
 {
     [Fact]
-    public void Files_of_ones_own_must_be_there()
+    public void WithTls_throws_when_a_certificate_file_does_not_exist()
     {
         var redis = OwnModel.Create("executable").AddRedisSentinel("redis");
         Assert.Throws<FileNotFoundException>(() => redis.WithTls("/no/such.crt", "/no/such.key", "/no/such-ca.crt"));

@@ -18,10 +18,10 @@ public sealed class ClusterTests
     private static readonly RedisKey[] s_keys = ["b", "c", "a"];
 
     [Fact]
-    public Task Processes_form_a_cluster_whose_shards_fail_over_switch_over_and_give_slots_away() => AssertOperableAsync("executable");
+    public Task Process_cluster_supports_failover_switchover_and_slot_migration() => AssertOperableAsync("executable");
 
     [Fact]
-    public async Task A_shard_is_added_and_another_removed_while_keys_are_written()
+    public async Task Shard_is_added_and_another_removed_while_keys_are_written()
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create("executable");

@@ -20,7 +20,7 @@ public sealed class ContainerTests
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(4);
 
     [ContainerFact]
-    public async Task A_client_on_the_host_follows_the_primary_from_container_to_container_and_nothing_is_left_behind()
+    public async Task Host_client_follows_a_container_failover_and_all_containers_are_cleaned_up()
     {
         using var bound = new CancellationTokenSource(s_bound);
         var others = await EndWithTheRunAsync();
@@ -60,7 +60,7 @@ public sealed class ContainerTests
     }
 
     [ContainerFact]
-    public async Task A_primary_whose_container_is_restarted_before_anybody_misses_it_has_its_data()
+    public async Task Primary_container_keeps_its_data_when_restarted_before_a_failover()
     {
         using var bound = new CancellationTokenSource(s_bound);
         var builder = OwnModel.Create("container");
@@ -80,7 +80,7 @@ public sealed class ContainerTests
     }
 
     [ContainerFact]
-    public async Task Kept_data_and_roles_are_there_in_the_next_run()
+    public async Task Persistent_data_and_roles_survive_until_the_next_run()
     {
         using var bound = new CancellationTokenSource(s_bound * 2);
         try
@@ -131,11 +131,11 @@ public sealed class ContainerTests
     }
 
     [ContainerFact]
-    public Task A_minority_of_frozen_and_crashed_lock_nodes_leaves_the_others_working()
+    public Task Remaining_lock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
         => RedlockNodesTests.AssertMinorityMayFailAsync("container");
 
     [ContainerFact]
-    public async Task Orders_go_on_when_the_container_of_the_primary_is_killed_and_none_is_lost()
+    public async Task Orders_continue_without_loss_when_the_primary_container_is_killed()
     {
         using var bound = new CancellationTokenSource(s_bound);
         var host = new StartedAppHost("container");

@@ -7,14 +7,14 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class ContainerTopologyTests
 {
     [ContainerFact]
-    public Task Containers_form_a_cluster_whose_shards_fail_over_switch_over_and_give_slots_away()
+    public Task Container_cluster_supports_failover_switchover_and_slot_migration()
         => ClusterTests.AssertOperableAsync("container");
 
     [ContainerFact]
-    public Task Containers_get_certificates_that_are_gone_with_the_application()
+    public Task Container_certificates_are_deleted_when_the_application_stops()
         => TlsTests.AssertSecureAsync("container");
 
     [ContainerFact]
-    public Task A_standby_in_containers_takes_over_and_hands_back()
+    public Task Standby_region_in_containers_takes_over_and_fails_back()
         => RegionsTests.AssertTakesOverAsync("container");
 }

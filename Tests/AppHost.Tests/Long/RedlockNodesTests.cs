@@ -12,7 +12,8 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class RedlockNodesTests
 {
     [Fact]
-    public Task A_minority_of_frozen_and_crashed_lock_nodes_leaves_the_others_working() => AssertMinorityMayFailAsync("executable");
+    public Task Remaining_lock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
+        => AssertMinorityMayFailAsync("executable");
 
     internal static async Task AssertMinorityMayFailAsync(string mode)
     {

@@ -12,7 +12,8 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class RegionsTests
 {
     [Fact]
-    public Task A_standby_follows_refuses_orders_and_takes_them_once_it_is_promoted_by_a_command() => AssertTakesOverAsync("executable");
+    public Task Standby_replicates_and_rejects_orders_until_a_command_promotes_it()
+        => AssertTakesOverAsync("executable");
 
     internal static async Task AssertTakesOverAsync(string mode)
     {

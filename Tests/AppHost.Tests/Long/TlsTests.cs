@@ -11,7 +11,7 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class TlsTests
 {
     [Fact]
-    public Task Processes_get_certificates_that_are_gone_with_the_application() => AssertSecureAsync("executable");
+    public Task Process_certificates_are_deleted_when_the_application_stops() => AssertSecureAsync("executable");
 
     internal static async Task AssertSecureAsync(string mode)
     {

@@ -7,7 +7,7 @@ namespace AspireRedis.Chaos.Tests.Full;
 public sealed class ChaosOptionsTests
 {
     [Fact]
-    public void Options_are_read_and_the_seed_is_chosen_when_there_is_none()
+    public void Options_are_parsed_and_a_seed_is_generated_when_none_is_given()
     {
         var folder = Path.GetTempPath();
         var options = ChaosOptions.Parse(["--faults", "5", "--seed", "42", "--durability", "memory", "--only", "KillPrimary,FreezeService",
@@ -46,7 +46,7 @@ public sealed class ChaosOptionsTests
     [InlineData("--faults", "5", "--topology", "cluster", "--only", "KillSentinel")]
     [InlineData("--faults", "5", "--topology", "single", "--only", "KillReplica")]
     [InlineData("--faults", "5", "--topology", "single", "--durability", "replica")]
-    public void A_wrong_argument_is_named(params string[] arguments)
+    public void Error_names_the_invalid_argument(params string[] arguments)
     {
         var error = Assert.Throws<ArgumentException>(() => ChaosOptions.Parse(arguments));
 

@@ -33,10 +33,10 @@ public sealed class CheckerTests
         ]);
 
     [Fact]
-    public void A_run_in_which_all_went_well_has_no_violation() => Assert.Empty(Checker.Check(s_good));
+    public void Checker_reports_no_violation_for_a_correct_run() => Assert.Empty(Checker.Check(s_good));
 
     [Fact]
-    public void An_order_of_unknown_outcome_may_exist()
+    public void Checker_accepts_a_stored_order_whose_outcome_was_unknown_to_the_client()
         => Assert.Empty(Checker.Check(s_good with
         {
             Orders = [.. s_good.Orders, new("e", "emil", "confirmed", [s_tables])],
@@ -46,13 +46,13 @@ public sealed class CheckerTests
         }));
 
     [Fact]
-    public void An_acknowledged_order_that_is_gone_is_seen_and_so_are_its_items_and_its_mail()
+    public void Checker_detects_a_lost_acknowledged_order_with_its_items_and_email()
         => AssertKinds(s_good with { Orders = [.. s_good.Orders.Where(o => o.OrderId != "a")] },
             ViolationKind.LostOrder, ViolationKind.StockNotConserved, ViolationKind.SalesMiscounted, ViolationKind.ItemsNotGivenBack,
             ViolationKind.FalseMail);
 
     [Fact]
-    public void A_second_order_for_one_key_is_seen_stored_or_only_acknowledged()
+    public void Checker_detects_two_orders_for_one_idempotency_key()
     {
         AssertKinds(WithPurchase("anna", p => p with { Acknowledged = ["a", "z"] }), ViolationKind.LostOrder,
             ViolationKind.TwoOrdersForOneKey);
@@ -62,59 +62,59 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void An_order_of_who_was_refused_is_seen()
+    public void Checker_detects_a_stored_order_for_a_rejected_request()
         => AssertKinds(WithPurchase("anna", p => p with { Refused = true }), ViolationKind.RefusedButOrdered);
 
     [Fact]
-    public void An_order_with_other_items_is_seen()
+    public void Checker_detects_an_order_with_the_wrong_items()
         => AssertKinds(WithPurchase("anna", p => p with { Lines = [s_tables] }), ViolationKind.WrongOrder);
 
     [Fact]
-    public void An_order_that_is_never_paid_is_seen()
+    public void Checker_detects_an_order_that_is_never_paid()
         => AssertKinds(WithOrder("c", o => o with { Status = "placed" }), ViolationKind.UnsettledOrder, ViolationKind.FalseMail);
 
     [Fact]
-    public void An_order_that_is_confirmed_without_payment_is_seen()
+    public void Checker_detects_an_order_that_is_confirmed_without_payment()
         => AssertKinds(WithPurchase("carl", p => p with { Payable = false }), ViolationKind.WrongOutcome);
 
     [Theory]
     [InlineData(6)]
     [InlineData(8)]
-    public void Stock_that_has_vanished_or_appeared_is_seen(int left)
+    public void Checker_detects_missing_or_surplus_stock(int left)
         => AssertKinds(s_good with { Products = [s_good.Products[0], s_good.Products[1] with { Left = left }] },
         ViolationKind.StockNotConserved);
 
     [Fact]
-    public void More_sold_than_there_was_is_seen()
+    public void Checker_detects_overselling()
         => AssertKinds(s_good with { Products = [s_good.Products[0] with { Initial = 1 }, s_good.Products[1]] }, ViolationKind.Oversold,
         ViolationKind.StockNotConserved);
 
     [Fact]
-    public void A_product_that_is_gone_is_seen()
+    public void Checker_detects_a_missing_product()
         => AssertKinds(s_good with { Products = [s_good.Products[0], s_good.Products[1] with { Left = null }] }, ViolationKind.LostProduct);
 
     [Fact]
-    public void A_sale_that_is_counted_twice_is_seen()
+    public void Checker_detects_a_sale_that_is_counted_twice()
         => AssertKinds(s_good with { Products = [s_good.Products[0] with { Counted = 3 }, s_good.Products[1]] },
         ViolationKind.SalesMiscounted);
 
     [Fact]
-    public void Items_set_aside_for_no_order_are_seen()
+    public void Checker_detects_reserved_items_without_an_order()
         => AssertKinds(s_good with { Held = [.. s_good.Held, new("table", "b", 2)] }, ViolationKind.ItemsNotGivenBack);
 
     [Theory]
     [InlineData(2, 0)]
     [InlineData(0, 2)]
-    public void Paid_items_that_still_count_as_reserved_or_unpaid_are_seen(int reserved, int unpaid)
+    public void Checker_detects_paid_items_that_still_count_as_reserved_or_unpaid(int reserved, int unpaid)
         => AssertKinds(s_good with { Products = [s_good.Products[0], s_good.Products[1] with { Reserved = reserved, Unpaid = unpaid }] },
         ViolationKind.ItemsStillReserved);
 
     [Fact]
-    public void A_missing_mail_is_seen()
+    public void Checker_detects_a_missing_email()
         => AssertKinds(s_good with { Mails = [.. s_good.Mails.Where(m => m.OrderId != "b")] }, ViolationKind.MissingMail);
 
     [Fact]
-    public void A_mail_that_says_what_is_not_so_is_seen()
+    public void Checker_detects_an_email_with_the_wrong_content()
     {
         AssertKinds(WithMail(new("b-confirmed@shop", "b", "bert@example.org", Confirms: true)), ViolationKind.FalseMail,
             ViolationKind.DuplicateMail);
@@ -123,7 +123,7 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void A_second_mail_is_seen_unless_it_is_known_by_its_id_as_the_same()
+    public void Checker_detects_a_duplicate_email_unless_it_has_the_same_message_id()
         => AssertKinds(WithMail(new("other@shop", "a", "anna@example.org", Confirms: true)), ViolationKind.DuplicateMail);
 
     private static Observations WithPurchase(string user, Func<Purchase, Purchase> change)

@@ -19,7 +19,7 @@ public sealed class DiskLimitTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_server_whose_disk_is_full_refuses_writes_until_there_is_room_and_has_lost_nothing()
+    public async Task Server_with_a_full_disk_rejects_writes_until_space_is_freed_and_loses_no_data()
     {
         var server = _redis[_redis.Topology.Primary];
         await using var client = await ConnectionMultiplexer.ConnectAsync(_redis.Topology.ConnectionString);

@@ -7,7 +7,7 @@ public sealed class FaultPlanTests
     private static readonly FaultKind[] s_kinds = Enum.GetValues<FaultKind>();
 
     [Fact]
-    public void The_same_seed_gives_the_same_faults_and_another_seed_others()
+    public void Fault_plan_is_determined_by_its_seed()
     {
         Assert.Equal(FaultPlan.Create(7, 100, s_kinds), FaultPlan.Create(7, 100, s_kinds));
         Assert.NotEqual(FaultPlan.Create(7, 100, s_kinds), FaultPlan.Create(8, 100, s_kinds));
@@ -16,7 +16,7 @@ public sealed class FaultPlanTests
     }
 
     [Fact]
-    public void Every_kind_comes_before_any_comes_again_and_none_lasts_longer_than_ten_seconds()
+    public void Fault_plan_uses_every_kind_before_repeating_and_limits_faults_to_ten_seconds()
     {
         var plan = FaultPlan.Create(3, s_kinds.Length * 5, s_kinds);
 
@@ -25,6 +25,6 @@ public sealed class FaultPlanTests
     }
 
     [Fact]
-    public void Only_the_kinds_that_are_asked_for_come()
+    public void Fault_plan_contains_only_the_requested_fault_kinds()
         => Assert.All(FaultPlan.Create(3, 20, [FaultKind.KillService]), fault => Assert.Equal(FaultKind.KillService, fault.Kind));
 }

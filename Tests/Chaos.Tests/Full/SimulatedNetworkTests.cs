@@ -31,7 +31,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_cut_stops_the_one_and_not_the_other_and_what_was_said_arrives_when_it_is_healed()
+    public async Task Network_cut_blocks_only_the_chosen_process_and_delivers_its_data_after_healing()
     {
         var heard = new Dictionary<string, StreamReader>();
         for (var i = 0; i < 2; i++)
@@ -67,7 +67,7 @@ public sealed class SimulatedNetworkTests : IAsyncLifetime
     }
 
     [Fact]
-    public void A_process_that_is_not_known_cannot_be_cut_off()
+    public void Cutting_off_an_unknown_process_fails()
         => Assert.Contains("nobody", Assert.Throws<ArgumentException>(() => _network.Cut(["nobody"], ["server"])).Message,
         StringComparison.Ordinal);
 

@@ -9,7 +9,7 @@ public sealed class SoakTests
     private static readonly DateTimeOffset s_end = s_begin + TimeSpan.FromHours(1);
 
     [Fact]
-    public void What_grows_under_noise_is_found_and_what_only_swings_is_not()
+    public void Trend_detection_reports_noisy_growth_but_not_oscillation()
     {
         var random = new Random(1);
         var trends = Trend.OfAll(
@@ -24,7 +24,7 @@ public sealed class SoakTests
     }
 
     [Fact]
-    public void A_process_that_was_killed_half_way_is_not_judged_by_its_youth()
+    public void Trend_detection_ignores_a_process_that_started_halfway_through_the_run()
     {
         var trends = Trend.OfAll(Series("young", at => 100 * at).Where(m => m.At > s_begin + TimeSpan.FromMinutes(30)), s_begin, s_end);
 
@@ -37,7 +37,7 @@ public sealed class SoakTests
     [InlineData("--plot", "/no/such/folder/x.svg")]
     [InlineData("--faults", "5")]
     [InlineData("--seed")]
-    public void Wrong_arguments_are_named(params string[] arguments)
+    public void Error_names_the_invalid_soak_arguments(params string[] arguments)
         => Assert.Contains(
             arguments[0], Assert.Throws<ArgumentException>(() => SoakOptions.Parse(arguments)).Message, StringComparison.Ordinal);
 

@@ -21,7 +21,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     private static readonly Fault s_frozenPrimary = new(FaultKind.FreezePrimaryUnseen, 0, TimeSpan.FromSeconds(5));
 
     [Fact]
-    public async Task Orders_that_only_the_primary_has_are_lost_and_the_loss_is_seen()
+    public async Task Checker_reports_the_loss_of_orders_that_were_not_replicated()
     {
         // The isolated primary accepts orders until the clients discover the new primary. These orders are lost. After a suspension, orders
         // are lost only if the clients reach the old primary before the Sentinels do.
@@ -31,7 +31,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task Orders_that_a_replica_has_survive()
+    public async Task Replicated_orders_survive_a_failover()
     {
         var result = await RunAsync(
             [
@@ -48,7 +48,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task Orders_survive_a_clock_that_is_behind_and_are_taken_without_a_replica_when_the_Sentinels_were_replaced()
+    public async Task Shop_keeps_its_orders_through_clock_skew_and_the_replacement_of_Sentinels()
     {
         var result = await RunAsync(
             [new(FaultKind.ClockBehind, 0, TimeSpan.FromSeconds(1.5)), new(FaultKind.ReplaceSentinels, 0, TimeSpan.Zero)],
@@ -71,7 +71,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     [Theory]
     [InlineData(nameof(FaultKind.ClockBehindNaiveConsumer), nameof(ViolationKind.SalesMiscounted))]
     [InlineData(nameof(FaultKind.ReplaceSentinelsWithoutReset), nameof(ViolationKind.NotRecovered))]
-    public async Task What_this_library_once_did_is_found(string fault, string violation)
+    public async Task Checker_detects_earlier_library_bugs_when_they_are_reintroduced(string fault, string violation)
     {
         var result = await RunAsync([new(Enum.Parse<FaultKind>(fault), 0, TimeSpan.FromSeconds(2))], Durability.Replica);
 
@@ -79,7 +79,7 @@ public sealed class ScriptedRunTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task On_a_cluster_orders_survive_what_its_shards_suffer()
+    public async Task Orders_survive_shard_failures_on_a_cluster()
     {
         var result = await RunAsync(
             [

@@ -20,7 +20,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
     /// previous run. A consumer that retries with XACK followed by XADD loses the event in one of these runs.
     /// </summary>
     [Fact]
-    public async Task A_retry_loses_nothing_wherever_the_process_dies()
+    public async Task Retry_loses_no_event_whenever_the_process_crashes()
     {
         await using var connection = await ConnectAsync(connectionString);
         await Task.WhenAll(Enumerable.Range(0, 6).Select(async commands =>
@@ -49,7 +49,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
     }
 
     [Fact]
-    public async Task A_slow_handler_does_not_block_the_entries_behind_it()
+    public async Task Slow_handler_does_not_block_the_entries_behind_it()
     {
         var subscription = Subscribe() with { MinIdle = TimeSpan.FromHours(1) };
         await using var connection = await ConnectAsync(connectionString);
@@ -71,7 +71,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
     /// lost.
     /// </summary>
     [Fact]
-    public async Task A_subscription_survives_a_server_that_hangs_for_longer_than_the_timeouts()
+    public async Task Subscription_survives_a_server_that_hangs_longer_than_the_timeouts()
     {
         await using var servers = await OwnServers.StartAsync();
         var subscription = Subscribe() with { ConnectionString = servers.ConnectionString + QuickTimeouts };
@@ -90,7 +90,7 @@ public abstract class ConformanceCases(ConsumerLoop loop, string connectionStrin
     }
 
     [Fact]
-    public async Task A_subscription_goes_on_at_a_promoted_replica_that_lacks_the_group()
+    public async Task Subscription_continues_on_a_promoted_replica_that_lacks_the_consumer_group()
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1 });
         var subscription = Subscribe() with { ConnectionString = servers.ConnectionString + QuickTimeouts };

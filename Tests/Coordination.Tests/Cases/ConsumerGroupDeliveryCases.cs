@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
 {
     [Fact]
-    public async Task Events_from_before_the_group_existed_are_delivered_and_those_after()
+    public async Task Group_receives_events_published_before_and_after_its_creation()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{early}", 0, 250);
@@ -22,7 +22,7 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_group_may_start_before_the_stream_exists()
+    public async Task Group_may_start_before_the_stream_exists()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // The blocking read lasts an hour, so only the new entry can end it.
@@ -36,7 +36,7 @@ public abstract class ConsumerGroupDeliveryCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Two_instances_of_a_group_share_the_work_and_another_group_gets_everything_too()
+    public async Task Instances_of_a_group_share_the_events_and_each_group_receives_all_events()
     {
         const int Events = 400;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupDeliveryTimingCases(IRedisFixture redis)
 {
     [Fact]
-    public async Task Who_stops_is_on_the_list_of_instances_no_more()
+    public async Task Stopped_consumer_is_removed_from_the_instance_list()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var list = StreamKeys.InstancesOf("{leaving}", "g");

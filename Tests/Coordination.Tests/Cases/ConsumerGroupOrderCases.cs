@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGroupOrderTestBase
 {
     [Fact]
-    public async Task An_event_that_fails_holds_up_its_own_key_until_it_succeeds_and_no_other()
+    public async Task Failing_event_blocks_only_its_own_ordering_key_until_it_succeeds()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{held-up}"), Enumerable.Range(0, 200).Select(n => new Numbered(n)));
@@ -35,7 +35,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task An_event_that_goes_to_the_dead_letters_lets_the_next_of_its_key_go_on()
+    public async Task Dead_lettered_event_unblocks_the_next_event_with_the_same_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StreamAddAsync("{poisoned-key}", [new("schema_version", 1), new("number", "x")]);
@@ -52,7 +52,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task An_event_without_a_key_because_OrderingKey_throws_fails()
+    public async Task Event_fails_when_its_OrderingKey_function_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{no-key}"), [new Numbered(5), new Numbered(6)]);
@@ -68,7 +68,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task No_more_is_read_than_may_wait_in_order()
+    public async Task Consumer_limits_how_many_events_it_reads_ahead_for_ordered_handling()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{full}"), Enumerable.Range(0, 500).Select(n => new Numbered(10 * n)));
@@ -90,7 +90,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task What_an_earlier_life_had_not_finished_keeps_its_order()
+    public async Task Pending_events_keep_their_order_after_a_consumer_restart()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{second-life}"), Enumerable.Range(0, 100).Select(n => new Numbered(n)));

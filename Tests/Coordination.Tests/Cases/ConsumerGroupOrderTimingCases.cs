@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupOrderTimingCases(IRedisFixture redis) : ConsumerGroupOrderTestBase
 {
     [Fact]
-    public async Task Events_of_a_key_are_handled_one_after_the_other_and_those_of_others_meanwhile()
+    public async Task Events_run_sequentially_within_a_key_and_concurrently_across_keys()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{lanes}"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));

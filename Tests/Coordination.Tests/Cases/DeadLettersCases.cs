@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class DeadLettersCases(IRedisFixture redis)
 {
     [Fact]
-    public async Task Dead_letters_are_listed_in_pages_by_group_with_all_that_is_known()
+    public async Task Dead_letters_are_listed_by_group_in_pages_with_all_their_details()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -36,7 +36,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_requeued_letter_is_handled_by_its_group_and_skipped_by_the_others_with_the_same_event_id()
+    public async Task Requeued_dead_letter_keeps_its_event_id_and_is_handled_only_by_its_own_group()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -61,7 +61,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_letter_that_dies_again_can_be_requeued_again()
+    public async Task Dead_letter_that_fails_again_can_be_requeued_again()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -78,7 +78,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_letter_that_cannot_be_put_back_stays()
+    public async Task Dead_letter_is_kept_when_requeuing_it_fails()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -93,7 +93,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task All_of_a_group_are_requeued_and_a_deleted_one_is_gone()
+    public async Task Requeuing_covers_all_dead_letters_of_a_group_except_deleted_ones()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -114,7 +114,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Those_that_a_filter_means_are_counted_and_requeued_in_batches_and_once()
+    public async Task Dead_letters_that_match_a_filter_are_counted_and_requeued_once_in_batches()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -146,7 +146,7 @@ public abstract class DeadLettersCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Bad_input_is_refused()
+    public async Task Bad_input_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;

@@ -27,7 +27,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     [Theory]
     [InlineData(Durability.Memory)]
     [InlineData(Durability.Replica)]
-    public async Task A_write_returns_the_result_of_its_script(Durability durability)
+    public async Task Write_returns_the_result_of_its_script(Durability durability)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -37,7 +37,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Level_Memory_does_not_wait_for_a_replica()
+    public async Task Memory_durability_does_not_wait_for_a_replica()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -47,7 +47,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task With_a_frozen_replica_it_is_not_durable_but_applied()
+    public async Task Write_is_applied_but_reported_as_not_durable_when_the_replica_is_frozen()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -69,7 +69,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_script_error_fails_its_own_write_only()
+    public async Task Script_error_fails_its_own_write_only()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -94,7 +94,7 @@ public abstract class DurableWriterCases(IRedisFixture redis) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_caller_that_is_cancelled_while_the_replica_is_awaited_does_not_wait()
+    public async Task Cancellation_ends_the_wait_for_the_replica()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);

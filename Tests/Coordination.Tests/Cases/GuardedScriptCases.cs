@@ -40,7 +40,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     [InlineData("return redis.error_reply", "BUSY the seat is taken")]
     [InlineData("return redis.error_reply", "NOSCRIPT at the theatre")]
     [InlineData("error", "READONLY this document")]
-    public async Task Own_error_of_a_script_is_not_taken_for_the_servers(string raise, string error)
+    public async Task Error_raised_by_a_script_is_not_mistaken_for_a_server_error(string raise, string error)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var argument = raise == "error" ? "{ err = ARGV[1] }" : "ARGV[1]";
@@ -101,7 +101,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     [InlineData("closing}brace")]
     [InlineData("opening{brace")]
     [InlineData("empty{}tag")]
-    public async Task Lease_with_a_stray_brace_has_all_its_keys_in_one_slot(string name)
+    public async Task Lease_name_with_an_unmatched_brace_keeps_all_its_keys_in_one_slot(string name)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var options in new LeaseOptions[] { new(), new() { UseNameAsKey = true } })
@@ -159,7 +159,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Script_does_not_run_if_its_wait_is_cancelled_or_too_long()
+    public async Task Script_does_not_run_if_its_wait_is_cancelled_or_times_out()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await client.Leases.AcquireAsync("{cancelled}", s_patient);
@@ -180,7 +180,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Late_write_of_a_former_holder_is_refused_after_a_script_that_takes_a_fencing_token()
+    public async Task Script_that_takes_a_fencing_token_blocks_late_writes_of_the_previous_holder()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var script = RedisScript.Load<GuardedScriptCases>("guarded-reset");
@@ -225,7 +225,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Scripts_that_name_the_same_leases_in_another_order_do_not_block_each_other()
+    public async Task Scripts_that_list_the_same_leases_in_different_orders_do_not_deadlock()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         string[] names = ["{crossed}:a", "{crossed}:b"];

@@ -26,7 +26,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Batches_apply_each_event_once_and_in_the_order_of_its_key()
+    public async Task Batch_handler_applies_each_event_once_and_in_order_within_each_key()
     {
         await using var host = await TestHost.StartAsync(
             ConnectionString, app => OrderedCredits.AddTo(app.Named(_name, new Partitions("accounts", 3))));
@@ -35,7 +35,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Fairness_keys_apply_each_event_once_and_in_the_order_of_its_key()
+    public async Task Group_with_fairness_keys_applies_each_event_once_and_in_order_within_each_key()
     {
         await using var one = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
         await using var other = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
@@ -46,7 +46,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Named_writes_and_the_final_commit_take_effect_once_in_any_partition()
+    public async Task OnceAsync_writes_and_the_final_commit_take_effect_once_in_any_partition()
     {
         ConcurrentQueue<bool> commits = [];
         await using var host = await StartAsync(new Script(async (_, _, context) =>
@@ -73,7 +73,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Mistakes_that_compile_lose_no_change()
+    public async Task Common_API_mistakes_do_not_silently_lose_changes()
     {
         await using var host = await StartAsync(new Script((_, _, _) => Task.CompletedTask));
 
@@ -85,7 +85,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Give_up_handler_takes_effect_once_before_the_event_becomes_a_dead_letter()
+    public async Task Give_up_handler_commits_once_before_the_event_becomes_a_dead_letter()
     {
         var (deliveries, giveUps) = (0, 0);
         await using var host = await StartAsync(new Script((_, _, _) => throw new FormatException($"delivery {++deliveries}"))
@@ -106,7 +106,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Give_up_handler_that_always_fails_does_not_keep_the_event_for_ever()
+    public async Task Event_becomes_a_dead_letter_even_if_its_give_up_handler_always_fails()
     {
         await using var host = await StartAsync(new Script((_, _, _) => throw new PermanentFailureException("no seat"))
         {
@@ -130,7 +130,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Each_group_commits_once_and_remembers_it_for_its_deduplication_period()
+    public async Task Each_group_commits_an_event_once_within_its_deduplication_period()
     {
         var script = new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a")));
         await using var host = await StartAsync(script,
@@ -145,7 +145,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Commit_that_Redis_refuses_acknowledges_and_publishes_nothing_and_is_retried()
+    public async Task Commit_rejected_by_Redis_is_retried_and_acknowledges_and_publishes_nothing()
     {
         await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(async tx =>
         {
@@ -165,7 +165,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Follow_up_event_with_other_partitions_fails_before_any_write()
+    public async Task Publishing_with_a_mismatched_partition_count_fails_before_any_write()
     {
         await using (var other = await TestHost.StartAsync(redis.ConnectionString, app => app.Named(_name)
             .ConfigureEvent<Audited>(events => (events.Partitions, events.PartitionKey) = (new("notes", 2), audited => audited.Note))))
@@ -183,7 +183,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Handled_event_is_deleted_also_if_its_handler_is_one_transaction()
+    public async Task Handled_event_is_also_deleted_when_its_handler_is_transactional()
     {
         await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a"))),
             more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.DeleteHandled = true));

@@ -7,7 +7,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromSeconds(60), WaitTimeout = TimeSpan.FromSeconds(120) };
 
     [Fact]
-    public async Task Disposal_ends_waits_gives_up_their_places_and_leaves_leases_to_their_holders()
+    public async Task Disposing_the_provider_ends_all_waits_but_does_not_release_held_leases()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -31,7 +31,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Disposal_ends_the_waits_for_shared_leases_and_permits_too()
+    public async Task Disposing_the_provider_ends_waits_for_shared_leases_and_permits()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = await client.SharedLeases.Exclusive.AcquireAsync("disposed-shared", s_long);
@@ -51,7 +51,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Disposal_during_the_coming_and_going_of_waiters_leaves_nothing_behind()
+    public async Task Disposing_the_provider_while_waiters_join_and_leave_leaves_no_keys()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var contending = Enumerable.Range(0, 20).Select(async _ =>

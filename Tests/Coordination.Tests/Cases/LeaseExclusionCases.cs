@@ -8,7 +8,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     private static readonly LeaseOptions s_once = new() { Ttl = TimeSpan.FromSeconds(30), WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task A_second_holder_is_excluded_until_the_first_gives_the_lease_back()
+    public async Task Second_caller_cannot_acquire_the_lease_until_the_first_releases_it()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -31,7 +31,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Leases_on_other_resources_are_independent()
+    public async Task Leases_on_different_resources_are_independent()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var one = await client.Leases.AcquireAsync("independent:1", s_once);
@@ -41,7 +41,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_client_that_uses_SET_NX_PX_is_excluded()
+    public async Task Held_lease_blocks_a_client_that_uses_SET_NX_PX()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync("plain:1", s_once))
@@ -52,7 +52,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_client_that_uses_SET_NX_PX_excludes_us()
+    public async Task Lock_taken_with_SET_NX_PX_blocks_the_lease()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         Assert.True(await client.Database.StringSetAsync("plain:2:{default}", "somebody", TimeSpan.FromSeconds(30), When.NotExists));
@@ -61,7 +61,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Release_does_not_remove_the_key_of_the_next_owner()
+    public async Task Release_does_not_delete_the_key_of_the_next_holder()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var stale = await client.Leases.AcquireAsync("stale-release", s_once with { AutoRenew = false });
@@ -77,7 +77,7 @@ public abstract class LeaseExclusionCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_lease_can_be_disposed_twice()
+    public async Task Lease_can_be_disposed_twice()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var lease = await client.Leases.AcquireAsync("twice", s_once);

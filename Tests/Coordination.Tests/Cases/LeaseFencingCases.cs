@@ -8,7 +8,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     private static readonly RedisScript s_increment = RedisScript.Load<LeaseFencingCases>("guarded-increment");
 
     [Fact]
-    public async Task Tokens_rise_strictly_from_one_acquisition_to_the_next()
+    public async Task Fencing_tokens_strictly_increase_with_each_acquisition()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var last = 0L;
@@ -19,7 +19,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Tokens_rise_also_when_the_last_one_is_forgotten_or_set_back()
+    public async Task Fencing_tokens_increase_even_if_the_stored_token_is_deleted_or_lowered()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var last = 0L;
@@ -35,7 +35,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Tokens_rise_when_the_server_clock_is_behind_the_last_one()
+    public async Task Fencing_tokens_increase_even_if_the_server_clock_is_behind_the_last_token()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var last = await NextTokenAsync(client, "slow-clock", 0);
@@ -49,7 +49,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task A_guarded_write_with_a_stale_token_is_refused()
+    public async Task Guarded_write_with_a_stale_token_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var paused = await client.Leases.AcquireAsync("guarded", new LeaseOptions { AutoRenew = false });
@@ -65,7 +65,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Fifty_contenders_lose_no_update_of_a_counter_that_they_read_and_write_back()
+    public async Task Fifty_contenders_increment_a_counter_under_a_lease_without_lost_updates()
     {
         const int Contenders = 50;
         const int Rounds = 4;

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ScheduledEventCases(IRedisFixture redis)
 {
     [Fact]
-    public async Task Event_arrives_once_in_each_group_and_not_before_its_time()
+    public async Task Scheduled_event_arrives_once_in_each_group_and_never_early()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{due}");
@@ -32,7 +32,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Same_id_replaces_an_event_and_a_cancelled_one_does_not_arrive()
+    public async Task Scheduled_event_can_be_replaced_or_cancelled_by_its_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{changed}");
@@ -94,7 +94,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Event_with_a_delay_occurs_when_it_is_due()
+    public async Task Delayed_event_has_its_due_time_as_its_timestamp()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{occurs}");

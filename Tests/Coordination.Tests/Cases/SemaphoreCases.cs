@@ -10,7 +10,7 @@ public abstract class SemaphoreCases(IRedisFixture redis)
     private static readonly LeaseOptions s_once = s_long with { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task As_many_hold_a_permit_as_there_are_and_each_has_a_number_of_its_own()
+    public async Task Semaphore_admits_one_holder_per_permit_and_numbers_the_permits_uniquely()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -31,7 +31,7 @@ public abstract class SemaphoreCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Waiters_get_permits_in_the_order_in_which_they_came()
+    public async Task Waiters_get_permits_in_arrival_order()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -58,7 +58,7 @@ public abstract class SemaphoreCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Never_more_than_the_limit_under_contention_and_tokens_rise_for_each_permit()
+    public async Task Semaphore_keeps_its_limit_under_contention_and_issues_increasing_tokens()
     {
         const int Permits = 5;
         var clients = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => TestClient.ConnectAsync(redis.ConnectionString)));
@@ -91,14 +91,14 @@ public abstract class SemaphoreCases(IRedisFixture redis)
     [InlineData(0)]
     [InlineData(-1)]
     [InlineData(SemaphoreProvider.MaxPermits + 1)]
-    public async Task A_number_of_permits_out_of_range_is_refused(int permits)
+    public async Task Permit_count_out_of_range_is_rejected(int permits)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         Assert.Equal("permits", Assert.Throws<ArgumentOutOfRangeException>(() => client.Semaphores.WithPermits(permits)).ParamName);
     }
 
     [Fact]
-    public async Task A_name_that_is_empty_or_too_long_is_refused()
+    public async Task Name_that_is_empty_or_too_long_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAsync<ArgumentException>(() => client.Semaphores.WithPermits(1).TryAcquireAsync(" "));

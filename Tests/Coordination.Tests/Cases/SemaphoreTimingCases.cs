@@ -12,7 +12,7 @@ public abstract class SemaphoreTimingCases(IRedisFixture redis)
     private static readonly RedisScript s_write = RedisScript.Load<SemaphoreCases>("guarded-permit-write");
 
     [Fact]
-    public async Task A_permit_whose_holder_died_is_given_on_when_its_TTL_is_over_and_the_dead_cannot_write()
+    public async Task Permit_of_a_dead_holder_is_reassigned_after_its_TTL_and_its_writes_are_fenced()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var semaphore = client.Semaphores.WithPermits(2);

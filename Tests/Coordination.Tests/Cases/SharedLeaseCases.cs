@@ -11,7 +11,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits");
 
     [Fact]
-    public async Task Those_who_share_hold_it_beside_one_another_and_keep_out_who_wants_it_alone()
+    public async Task Shared_holders_run_concurrently_and_block_an_exclusive_caller()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -29,7 +29,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Served_in_the_order_of_arrival_and_neighbours_that_share_come_in_together()
+    public async Task Waiters_are_served_in_order_and_consecutive_shared_waiters_enter_together()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -68,7 +68,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Who_gives_up_its_place_lets_those_behind_it_in()
+    public async Task Cancelled_waiter_unblocks_the_waiters_behind_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var reading = await client.SharedLeases.Shared.AcquireAsync("give-up", s_long);
@@ -86,7 +86,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Those_who_share_have_one_token_and_it_rises_over_each_exclusive_holder()
+    public async Task Shared_holders_get_the_same_token_and_each_exclusive_holder_increases_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (shared, exclusive) = (client.SharedLeases.Shared, client.SharedLeases.Exclusive);
@@ -113,7 +113,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task A_guarded_write_of_one_that_shared_is_refused_after_an_exclusive_holder_wrote()
+    public async Task Guarded_write_of_a_former_shared_holder_is_rejected_after_an_exclusive_write()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var paused = await client.SharedLeases.Shared.AcquireAsync("guarded", s_once with { AutoRenew = false });
@@ -132,7 +132,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task A_holder_is_renewed_and_hears_when_the_server_has_forgotten_it()
+    public async Task Shared_lease_is_renewed_and_reports_its_loss_when_the_server_drops_it()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -182,7 +182,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Unconfirmed_hand_off_drops_only_the_waiters_of_the_same_process()
+    public async Task Unconfirmed_handoff_removes_only_the_waiters_of_the_same_process()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (dead, alive) = (new string('d', 32), new string('a', 32));
@@ -201,7 +201,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Readers_and_writers_of_several_processes_never_meet()
+    public async Task Readers_and_writers_in_several_processes_never_overlap()
     {
         var clients = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => TestClient.ConnectAsync(redis.ConnectionString)));
         int readers = 0, writers = 0, most = 0;

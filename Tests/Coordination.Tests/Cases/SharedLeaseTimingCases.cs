@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class SharedLeaseTimingCases(IRedisFixture redis) : SharedLeaseTestBase
 {
     [Fact]
-    public async Task A_holder_that_died_is_succeeded_when_its_TTL_is_over()
+    public async Task Next_waiter_gets_the_lease_when_the_TTL_of_a_dead_holder_expires()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var ttl = TimeSpan.FromSeconds(1);
@@ -20,7 +20,7 @@ public abstract class SharedLeaseTimingCases(IRedisFixture redis) : SharedLeaseT
     }
 
     [Fact]
-    public async Task Waiters_that_died_with_their_process_cost_one_claim_time()
+    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_handoff_timeout()
     {
         // The test fails if each of the twenty dead waiters delays the next one by the hand-off timeout.
         var options = s_long with { HandoffTimeout = TimeSpan.FromSeconds(2) };

@@ -54,7 +54,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Commit_that_Redis_refuses_writes_nothing_and_harms_no_other_caller()
+    public async Task Commit_that_Redis_rejects_writes_nothing_and_harms_no_other_caller()
     {
         await using var host = await StartAsync();
         await host.Database.StringSetAsync(Stream, "not a stream");
@@ -84,7 +84,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     [InlineData("returns")]
     [InlineData("throws")]
     [InlineData("writes")]
-    public async Task Run_that_saw_half_of_another_commit_is_repeated(string ending)
+    public async Task Transaction_is_retried_when_its_reads_straddle_another_commit(string ending)
     {
         await using var host = await StartAsync();
         await using var other = await StartAsync();
@@ -190,7 +190,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Finished_run_does_not_wait_for_a_slow_function_behind_it()
+    public async Task Finished_transaction_does_not_wait_for_a_slow_one_queued_behind_it()
     {
         await using var host = await StartAsync();
         var held = await host.Leases.AcquireAsync(_name, s_long);
@@ -215,7 +215,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Function_that_blocks_on_a_read_also_finishes_after_a_conflict()
+    public async Task Transaction_that_reads_synchronously_completes_after_a_conflict()
     {
         await using var host = await StartAsync();
         var name = RecordType.LockOf($"{_name}:{{default}}:a");
@@ -230,7 +230,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task First_run_does_not_commit_ahead_of_a_waiter_for_its_lock()
+    public async Task First_transaction_attempt_does_not_commit_ahead_of_a_queued_lock_waiter()
     {
         await using var host = await StartAsync();
         await using var other = await StartAsync();
@@ -265,7 +265,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Lease_that_Redis_cannot_check_is_fenced_by_its_token()
+    public async Task Transaction_checks_the_fencing_token_of_a_lease_stored_outside_its_Redis()
     {
         await using var host = await StartAsync();
         var permits = host.Get<ISemaphoreProvider>().WithPermits(1);
@@ -309,7 +309,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Process_with_other_partitions_fails_before_it_writes()
+    public async Task Process_with_a_different_partition_count_fails_before_it_writes()
     {
         await using var right = await StartAsync(new Partitions("accounts", 4));
         await right.Store.WriteAsync(tx =>
@@ -360,7 +360,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     public Task Histories_rewrites_and_erasure_reach_all_partitions() => RecordTour.RunAsync(_name, StartWithAsync);
 
     [Fact]
-    public async Task Index_forgets_an_expired_record()
+    public async Task Expired_record_is_removed_from_its_index()
     {
         await using var host = await StartIndexedAsync(account => account.Balance);
         await host.Store.WriteAsync(tx => tx.Set("gone", new Account(), TimeSpan.FromHours(1)));
@@ -373,7 +373,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Misuse_is_explained()
+    public async Task Transaction_misuse_throws_an_explanatory_error()
     {
         await using var host = await StartAsync();
         var kept = await host.Store.TransactAsync(Task.FromResult);

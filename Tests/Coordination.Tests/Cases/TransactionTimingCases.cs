@@ -64,7 +64,7 @@ public abstract class TransactionTimingCases(IRedisFixture redis) : TransactionT
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Function_that_hangs_times_out_and_frees_its_record(bool blocksThread)
+    public async Task Hanging_transaction_times_out_and_unlocks_its_record(bool blocksThread)
     {
         await using var host = await StartAsync();
         var gate = new TaskCompletionSource();

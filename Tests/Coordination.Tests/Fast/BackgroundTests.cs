@@ -13,7 +13,7 @@ public sealed class BackgroundTests(RedisFixture redis) : IClassFixture<RedisFix
     private readonly TaskCompletionSource<string?> _seen = new();
 
     [Fact]
-    public async Task Channel_handler_does_not_run_in_the_request_that_subscribed()
+    public async Task Channel_handler_does_not_inherit_the_context_of_the_subscribing_request()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestChannel(client.Deployment, "ambient");
@@ -25,7 +25,7 @@ public sealed class BackgroundTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Event_handler_does_not_run_in_the_request_that_started_the_group()
+    public async Task Event_handler_does_not_inherit_the_context_of_the_request_that_started_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         s_request.Value = "request";

@@ -11,7 +11,7 @@ public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("redis://:p%40ss%2C%2F=@host:7000/2", "host:7000,password=p@ss,/=,defaultDatabase=2")]
     [InlineData("redis://me:secret@[::1]:7000/", "[::1]:7000,user=me,password=secret")]
     [InlineData("redis://a_b:1,redis://c:2,serviceName=shop,password=x://y", "a_b:1,c:2,serviceName=shop,password=x://y")]
-    public void Url_has_host_port_credentials_and_database(string text, string expected)
+    public void Redis_URL_is_parsed_into_host_port_credentials_and_database(string text, string expected)
     {
         var options = RedisConnectionString.Parse(text);
 
@@ -29,7 +29,7 @@ public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("redis://:hidden@a,redis://b", "must have the same")]
     [InlineData(":hidden@host:6379", "invalid host name")]
     [InlineData("host/hidden", "invalid host name")]
-    public void Unusable_address_is_refused_with_the_reason_and_without_the_password(string text, string reason)
+    public void Invalid_address_error_gives_the_reason_and_omits_the_password(string text, string reason)
     {
         var e = Assert.Throws<ArgumentException>(() => RedisConnectionString.Parse(text));
 
@@ -41,7 +41,7 @@ public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("host", "host:6379")]
     [InlineData("host,ssl=true", "host:6380")]
     [InlineData("host,serviceName=shop", "host:26379")]
-    public void Missing_port_is_the_usual_one_for_every_connection(string text, string expected)
+    public void Missing_port_falls_back_to_the_default_for_every_connection_type(string text, string expected)
     {
         var options = RedisConnectionString.Parse(text);
         RedisConnectionDefaults.Apply(options);
@@ -61,7 +61,7 @@ public sealed class ConnectionStringTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public void Nodes_of_a_cluster_are_no_lock_nodes()
+    public void Cluster_connection_string_is_rejected_for_Redlock_nodes()
     {
         var options = new RedlockOptions();
         options.AddNodes("a:1,b:2,c:3,topology=cluster");

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast;
 public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public void An_include_is_replaced_by_the_library_script()
+    public void Include_is_replaced_by_the_library_script()
     {
         var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
         Assert.Equal("guarded-increment", script.Name);
@@ -25,7 +25,7 @@ public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public void A_script_that_is_not_embedded_is_named()
+    public void Error_names_a_script_that_is_not_embedded()
     {
         var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("missing"));
         Assert.Contains("'missing.lua'", thrown.Message, StringComparison.Ordinal);
@@ -34,7 +34,7 @@ public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public void Script_is_found_although_the_namespace_of_the_class_differs()
+    public void Embedded_script_is_found_from_a_class_in_a_different_namespace()
     {
         Assert.Equal("guarded-increment", RedisScript.Load<RedisScriptTests>("guarded-increment").Name);
 
@@ -46,14 +46,14 @@ public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public void An_include_that_does_not_exist_is_named()
+    public void Error_names_an_include_that_does_not_exist()
     {
         var thrown = Assert.Throws<InvalidOperationException>(() => RedisScript.Load<RedisScriptTests>("including-nothing"));
         Assert.Contains("no-such-script.lua", thrown.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task It_runs_also_after_the_server_has_forgotten_it()
+    public async Task Script_still_runs_after_the_script_cache_is_flushed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
@@ -66,7 +66,7 @@ public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task An_error_in_it_is_a_server_exception()
+    public async Task Script_error_surfaces_as_a_server_exception()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("wrong-type", "x");

@@ -46,7 +46,7 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Group_that_starts_at_the_end_gets_the_first_event_after_the_start_of_the_host()
+    public async Task Group_that_starts_at_the_stream_end_gets_the_first_event_after_host_startup()
     {
         using var host = Build(app => app.AddHandler<Numbered, Recorder>("new", group => group.StartAt = StartPosition.End));
         await host.StartAsync();

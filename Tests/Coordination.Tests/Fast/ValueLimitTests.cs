@@ -11,7 +11,7 @@ public sealed class ValueLimitTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly byte[] s_long = new byte[2 * 1024 * 1024];
 
     [Fact]
-    public async Task Too_long_value_fails_alone()
+    public async Task Oversized_value_fails_only_its_own_call()
     {
         await using (var admin = await TestClient.ConnectAsync(redis.ConnectionString))
         {

@@ -40,7 +40,7 @@ public sealed class AclTests
     ];
 
     [Fact]
-    public async Task Exclusive_leases()
+    public async Task ACL_rules_allow_exclusive_leases()
     {
         await using var own = await StartAsync("leases");
         await using var first = await ConnectAsync(own, "leases");
@@ -52,7 +52,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task A_look_at_leases()
+    public async Task ACL_rules_allow_inspecting_leases()
     {
         await using var own = await StartAsync("inspector");
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -65,7 +65,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Shared_leases_and_semaphores()
+    public async Task ACL_rules_allow_shared_leases_and_semaphores()
     {
         await using var own = await StartAsync("leases");
         await using var first = await ConnectAsync(own, "leases");
@@ -77,7 +77,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Recurring_jobs_and_leader_services()
+    public async Task ACL_rules_allow_recurring_jobs_and_leader_services()
     {
         await using var own = await StartAsync("jobs");
         var first = await RunAsync();
@@ -104,7 +104,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Rate_limits()
+    public async Task ACL_rules_allow_rate_limits()
     {
         await using var own = await StartAsync("limits");
         await using var first = await ConnectAsync(own, "limits");
@@ -133,7 +133,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Redlock_leases()
+    public async Task ACL_rules_allow_Redlock_leases()
     {
         await using var own = await OwnServers.StartAsync(RedlockNodes.Of(3));
         foreach (var node in own.Redis.Topology.LockNodeConnectionStrings)
@@ -156,7 +156,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Histories_rewrites_and_erasure()
+    public async Task ACL_rules_allow_histories_rewrites_and_erasure()
     {
         await using var own = await StartAsync(s_replicated, "histories");
 
@@ -166,7 +166,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Records_indexes_and_the_locks_of_records()
+    public async Task ACL_rules_allow_records_indexes_and_record_locks()
     {
         await using var own = await StartAsync(s_replicated, "records");
         await using var one = await HostAsync(own, "records", Declare);
@@ -205,7 +205,7 @@ public sealed class AclTests
     [InlineData(null, null)]
     [InlineData("{own}:numbers", null)]
     [InlineData("events:numbered", 4)]
-    public async Task Events_timers_handlers_and_dead_letters(string? name, int? partitions)
+    public async Task ACL_rules_allow_events_timers_handlers_and_dead_letters(string? name, int? partitions)
     {
         await using var own = await StartAsync(s_replicated, "publisher", "consumer");
         var topic = partitions is { } count ? Numbered.Topic(name!, count) : new(name);
@@ -255,7 +255,7 @@ public sealed class AclTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Channel_messages(bool isSharded)
+    public async Task ACL_rules_allow_channel_messages(bool isSharded)
     {
         await using var own = await StartAsync("channels");
         await using var host = await HostAsync(own, "channels", app => app.ConfigureChannel<Said>(channel => channel.Sharded = isSharded));
@@ -273,7 +273,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Batch_handlers()
+    public async Task ACL_rules_allow_batch_handlers()
     {
         await using var own = await StartAsync("consumer");
         await using var host = await HostAsync(own, "consumer", app => OrderedCredits.AddTo(app.ConfigureEvent<Credited>(events =>
@@ -290,7 +290,7 @@ public sealed class AclTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Idempotent_requests(bool isOneTransaction)
+    public async Task ACL_rules_allow_idempotent_requests(bool isOneTransaction)
     {
         await using var own = await StartAsync("requests");
         var builder = WebApplication.CreateBuilder();
@@ -316,11 +316,11 @@ public sealed class AclTests
     [InlineData("")]
     [InlineData("a +@all")]
     [InlineData("a)")]
-    public void Name_cannot_add_rules_of_its_own(string name)
+    public void Name_cannot_inject_extra_ACL_rules(string name)
         => Assert.Throws<ArgumentException>("names", () => new RedisAccessRules().Records(name));
 
     [Fact]
-    public async Task A_client_that_follows_the_primary()
+    public async Task ACL_rules_allow_a_client_to_follow_the_primary()
     {
         await using var own = await OwnServers.StartAsync(new());
         var nodes = own.Redis.Topology.Servers.Concat(own.Redis.Topology.Sentinels).ToList();
@@ -369,7 +369,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task Who_may_use_no_channel_gets_a_free_lease_and_is_told_what_is_missing_to_wait_for_one()
+    public async Task User_without_channel_access_gets_a_free_lease_but_a_clear_error_when_waiting()
     {
         await using var own = await StartAsync("leases");
         await SetUserAsync(own.ConnectionString, "leases", without: "&*lease-wake:*");
@@ -385,7 +385,7 @@ public sealed class AclTests
     [Theory]
     [InlineData("zadd", "ZADD")]
     [InlineData("evalsha", "evalsha")]
-    public async Task A_command_that_a_script_lacks_is_named(string command, string named)
+    public async Task Error_names_the_command_that_a_script_is_not_permitted_to_run(string command, string named)
     {
         await using var own = await StartAsync("leases");
         await using var client = await ConnectAsync(own, "leases");

@@ -13,7 +13,7 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     [Theory]
     [InlineData(Durability.Memory)]
     [InlineData(Durability.Replica)]
-    public async Task The_span_of_a_script_has_its_name_and_the_node_that_ran_it(Durability durability)
+    public async Task Script_span_records_the_script_name_and_the_node(Durability durability)
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -30,7 +30,7 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task The_span_of_a_command_has_its_name_and_the_node_that_ran_it()
+    public async Task Command_span_records_the_command_name_and_the_node()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -44,7 +44,7 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_script_that_fails_has_a_failed_span()
+    public async Task Script_that_fails_has_a_failed_span()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -57,7 +57,7 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Each_call_that_went_to_the_server_with_others_has_a_span_of_its_own()
+    public async Task Each_call_in_a_batch_has_its_own_span()
     {
         const int Leases = 50;
         using var telemetry = new Telemetry();
@@ -77,7 +77,7 @@ public sealed class CommandSpanTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Rare_events_are_counted_from_zero()
+    public async Task Counters_of_rare_events_are_initialized_to_zero()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -16,7 +16,7 @@ public sealed class PasswordChangeTests
     private const string OtherPassword = "other";
 
     [Fact]
-    public async Task Rejected_password_is_ignored_only_by_a_Sentinel_that_needs_none()
+    public async Task Password_error_is_ignored_only_for_a_Sentinel_that_needs_no_password()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 1 });
         var options = RedisConnectionString.Parse(own.ConnectionString);
@@ -29,7 +29,7 @@ public sealed class PasswordChangeTests
     }
 
     [Fact]
-    public async Task Deployment_with_Sentinels_uses_the_password_that_its_options_have_now()
+    public async Task Sentinel_deployment_picks_up_a_changed_password_from_its_options()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 1, Password = OtherPassword });
         var nodes = own.Redis.Topology.Nodes.Select(n => own.Redis[n]).ToList();
@@ -51,7 +51,7 @@ public sealed class PasswordChangeTests
     }
 
     [Fact]
-    public async Task Cluster_uses_the_password_that_its_options_have_now()
+    public async Task Cluster_picks_up_a_changed_password_from_its_options()
     {
         await using var cluster = await LocalCluster.StartAsync(
             Topology.RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0, Password = OtherPassword }));
@@ -73,7 +73,7 @@ public sealed class PasswordChangeTests
     }
 
     [Fact]
-    public async Task Host_uses_the_password_that_its_configuration_has_now()
+    public async Task Host_picks_up_a_changed_password_from_its_configuration()
     {
         await using var own = await OwnServers.StartAsync(RedlockNodes.Of(1) with { Password = OtherPassword });
         var (server, node) = (own.Redis[own.Redis.Topology.Primary], own.Redis[own.Redis.Topology.LockNodes[0]]);

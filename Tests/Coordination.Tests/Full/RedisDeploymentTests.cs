@@ -9,7 +9,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
 
     [Fact]
-    public async Task With_a_token_that_is_cancelled_already_nothing_is_sent()
+    public async Task Command_is_not_sent_when_its_token_is_already_cancelled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var cancelled = new CancellationToken(canceled: true);
@@ -30,7 +30,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_cancellation_ends_the_wait_for_a_server_that_does_not_answer(bool script)
+    public async Task Cancellation_ends_the_wait_for_an_unresponsive_server(bool script)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // Pauses writes through another connection, because a connection with a paused command processes nothing else.
@@ -58,7 +58,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Without_a_connection_nothing_is_applied_and_nobody_waits()
+    public async Task Command_fails_immediately_as_not_applied_when_there_is_no_connection()
     {
         await using var deployment = new RedisDeployment(
             () => throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "not reached yet"), ()
@@ -73,7 +73,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     [Theory]
     [InlineData(",password=wrong")]
     [InlineData("")]
-    public async Task Wrong_or_missing_password_is_reported_even_if_the_client_starts_before_the_server(string password)
+    public async Task Wrong_or_missing_password_is_reported_even_if_the_server_starts_late(string password)
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Password = "secret" });
         own.Server.Kill();
@@ -91,7 +91,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task A_disposed_deployment_is_named()
+    public async Task Error_names_the_deployment_when_it_is_used_after_disposal()
     {
         var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.DisposeAsync();
@@ -107,7 +107,7 @@ public sealed class RedisDeploymentTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task A_script_without_a_key_is_refused()
+    public async Task Script_without_a_key_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => client.Deployment.EvaluateAsync(s_count, [], []));

@@ -15,6 +15,6 @@ public sealed class CorpusTests
 
     [Theory]
     [MemberData(nameof(Inputs))]
-    public void An_input_is_read_or_refused_as_documented(string target, string file)
+    public void Each_corpus_input_is_parsed_or_rejected_as_documented(string target, string file)
         => FuzzTargets.Of(target).Read(File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, "Corpus", target, file)));
 }

@@ -17,7 +17,7 @@ public sealed class ShortRunTests(ITestOutputHelper output)
     private static readonly TimeSpan s_duration = TimeSpan.FromSeconds(40);
 
     [ProgramFact(RequiredProgram.Fuzzer)]
-    public async Task A_minute_of_made_up_inputs_finds_nothing()
+    public async Task One_minute_of_fuzzing_finds_no_failure()
     {
         using var afl = Afl.Prepare();
         var results = new List<FuzzResult>();

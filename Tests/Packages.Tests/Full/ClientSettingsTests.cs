@@ -18,7 +18,8 @@ public sealed class ClientSettingsTests
     [InlineData("DisableHealthChecks", false, true, true)]
     [InlineData("DisableTracing", true, false, true)]
     [InlineData("DisableMetrics", true, true, false)]
-    public void Setting_turns_off_only_its_own_part(string setting, bool hasChecks, bool hasTraces, bool hasMetrics)
+    public void Each_Disable_setting_turns_off_only_its_own_feature(
+        string setting, bool hasChecks, bool hasTraces, bool hasMetrics)
     {
         using var host = Build(setting, configure: null);
         host.Services.GetRequiredService<TracerProvider>();

@@ -28,7 +28,7 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     }
 
     [Fact]
-    public async Task Rate_limit()
+    public async Task Rate_limit_sample_runs()
     {
         var output = await RunAsync("RateLimit", redis.ConnectionString);
 
@@ -64,7 +64,7 @@ public sealed class SampleTests(RedisFixture redis) : IClassFixture<RedisFixture
     }
 
     [Fact]
-    public async Task Redlock_with_a_node_that_is_dead_and_with_two()
+    public async Task Redlock_sample_runs_with_one_and_with_two_dead_nodes()
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0, LockNodes = 3 });
         var nodes = servers.Redis.Topology.LockNodes;

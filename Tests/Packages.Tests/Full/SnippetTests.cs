@@ -24,7 +24,7 @@ public sealed partial class SnippetTests
 
     [Theory]
     [MemberData(nameof(MarkdownFiles))]
-    public void Code_in_a_document_is_code_that_is_compiled(string document)
+    public void Code_blocks_in_the_docs_match_compiled_snippets(string document)
     {
         var compiled = Compiled().ToHashSet(StringComparer.Ordinal);
 
@@ -36,7 +36,7 @@ public sealed partial class SnippetTests
     }
 
     [Fact]
-    public void Every_region_is_shown_somewhere()
+    public void Every_snippet_region_appears_in_a_document()
     {
         var shown = Markdown().SelectMany(f => Block().Matches(File.ReadAllText(f)))
             .Select(b => Normalised(b.Groups["code"].Value.Split('\n'))).ToHashSet(StringComparer.Ordinal);
@@ -51,7 +51,7 @@ public sealed partial class SnippetTests
     [InlineData("src/DistributedLock/README.md")]
     [InlineData("src/Hosting/README.md")]
     [InlineData("src/Testing/README.md")]
-    public void The_read_me_has_code(string document)
+    public void README_contains_code_snippets(string document)
         => Assert.NotEmpty(Block().Matches(File.ReadAllText(Path.Combine(Repository.Root, document))));
 
     private static IEnumerable<string> Markdown()

@@ -20,7 +20,7 @@ public sealed class TicketsTests(RedisFixture redis) : TicketsTestBase(redis), I
     }
 
     [Fact]
-    public async Task Hold_expires_although_the_service_was_killed()
+    public async Task Seat_hold_expires_even_if_the_service_was_killed()
     {
         Booking booking;
         await using (var killed = await StartAsync("00:00:01"))

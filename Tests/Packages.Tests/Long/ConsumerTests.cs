@@ -10,7 +10,7 @@ namespace AspireRedis.Packages.Tests.Long;
 public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Service_of_get_started_page_runs()
+    public async Task Service_from_the_getting_started_guide_runs()
     {
         await DotNet.RunAsync(packages.Projects, "new", "web", "-n", "Api", "--no-restore");
         var project = Path.Combine(packages.Projects, "Api");
@@ -38,7 +38,7 @@ public sealed partial class ConsumerTests(PackedPackages packages, RedisFixture 
     }
 
     [Fact]
-    public async Task AppHost_of_get_started_page_builds()
+    public async Task AppHost_from_the_getting_started_guide_builds()
     {
         var hosting = AspireVersion().Match(File.ReadAllText(Path.Combine(Repository.Root, "Directory.Packages.props")))
             .Groups["version"].Value;

@@ -12,14 +12,14 @@ public sealed class PackageTests(PackedPackages packages)
         "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
 
     [Fact]
-    public void These_and_no_others_are_packed_with_their_symbols()
+    public void Exactly_the_expected_packages_are_built_with_symbols()
         => Assert.Equal(
             s_packages.SelectMany(p => new[] { $"{p}.{packages.Version}.nupkg", $"{p}.{packages.Version}.snupkg" })
                 .Append($"AspireRedis.Templates.{packages.Version}.nupkg").Order(StringComparer.Ordinal),
             Directory.EnumerateFiles(packages.Feed).Select(f => Path.GetFileName(f)).Order(StringComparer.Ordinal));
 
     [Fact]
-    public void Client_package_brings_the_schema_of_its_settings()
+    public void Client_package_includes_its_configuration_schema()
     {
         using var zip = ZipFile.OpenRead(Path.Combine(packages.Feed, $"AspireRedis.AspNetCore.{packages.Version}.nupkg"));
 
@@ -35,7 +35,7 @@ public sealed class PackageTests(PackedPackages packages)
     [InlineData("AspireRedis.Regions", "src/Regions")]
     [InlineData("AspireRedis.Testing", "src/Testing")]
     [InlineData("AspireRedis.Topology", "src/Topology")]
-    public void A_package_says_what_it_is(string package, string folder)
+    public void Each_package_has_descriptive_metadata(string package, string folder)
     {
         using var zip = ZipFile.OpenRead(Path.Combine(packages.Feed, $"{package}.{packages.Version}.nupkg"));
         using var nuspec = zip.GetEntry($"{package}.nuspec")!.Open();

@@ -63,7 +63,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Deleting_spares_dead_letters_that_arrive_during_the_confirmation()
+    public async Task Bulk_delete_keeps_dead_letters_that_arrive_during_the_confirmation()
     {
         await using var host = await StartAsync();
         await host.KillAsync([.. Enumerable.Range(0, 5).Select(n => new MailRequested($"{n}", "Old"))]);
@@ -80,7 +80,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Story_shows_the_record_and_events_of_an_id_and_runs_its_timer()
+    public async Task Search_by_id_shows_its_record_and_events_and_can_run_its_timer()
     {
         await using var host = await StartAsync();
         await host.Get<IRedisStore>().WriteAsync(tx => tx.Set("order-7", new Purchase("confirmed", new("Ada", "4111-1111"))));
@@ -136,7 +136,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Headline_counts_a_group_without_instance_and_a_full_memory()
+    public async Task Summary_reports_a_group_without_instances_and_full_Redis_memory()
     {
         await using var host = await StartAsync();
         await using var tab = await OpenPage.SignInAsync(chromium, host);
@@ -152,7 +152,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Viewer_sees_markup_as_text_and_no_actions()
+    public async Task Viewer_sees_escaped_markup_and_no_action_buttons()
     {
         const string Hostile = "<img src=x onerror=alert(1)>";
         await using var host = await StartAsync(mails: Hostile);

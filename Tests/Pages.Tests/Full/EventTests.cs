@@ -11,7 +11,7 @@ namespace AspireRedis.Pages.Tests.Full;
 public sealed class EventTests
 {
     [Fact]
-    public async Task Event_is_listed_in_its_own_state_and_a_retry_has_its_error()
+    public async Task Event_is_listed_under_its_current_state_and_a_retry_shows_its_error()
     {
         await using var host = await StartAsync();
         await host.Publisher.PublishAsync(new MailRequested("done", "Hello"));
@@ -88,7 +88,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Edit_after_a_named_write_needs_a_confirmation()
+    public async Task Editing_an_event_that_already_had_side_effects_requires_confirmation()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested("1", "Invoice"));
@@ -127,7 +127,7 @@ public sealed class EventTests
     [InlineData("""{"pass\u0077ord":"swordfish"}""")]
     [InlineData("""{"password":"swordfish","password":"swordfish"}""")]
     [InlineData("""{"password":"swordfish""")]
-    public async Task Hidden_value_stays_hidden_in_odd_JSON(string json)
+    public async Task Hidden_value_stays_redacted_in_unusual_JSON(string json)
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested(json, "Hello"));
@@ -136,7 +136,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Hidden_value_that_resembles_the_mask_is_neither_found_nor_replaced_twice()
+    public async Task Hidden_value_that_looks_like_the_mask_is_not_searchable_or_masked_twice()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested("1", "Hello", "Quiddenix", new("Ada", "hid")));
@@ -146,7 +146,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Error_is_hidden_if_it_may_quote_a_part_of_broken_JSON()
+    public async Task Error_text_is_hidden_if_it_might_quote_malformed_JSON()
     {
         await using var host = await StartAsync();
         // The error quotes the subject.
@@ -188,7 +188,7 @@ public sealed class EventTests
     [Theory]
     [InlineData("a/b")]
     [InlineData("/Stühle: 100% + 1 & more?#")]
-    public async Task Stream_may_have_any_name_which_is_decoded_once(string stream)
+    public async Task Any_stream_name_is_accepted_and_URL_decoded_only_once(string stream)
     {
         await using var host = await StartAsync(mails: stream);
         await host.KillAsync(new MailRequested("1", "Hello"));

@@ -24,7 +24,7 @@ public sealed class PageAccessTests
                 map: app => app.MapOperatorPage(configure: page => page.ConnectionName = "other")));
 
     [Fact]
-    public async Task Page_without_a_policy_answers_only_to_localhost()
+    public async Task Page_without_a_policy_responds_only_to_localhost()
     {
         await using var host = await StartAsync(environment: "Development", map: app => app.MapOperatorPage());
         using var http = host.ClientOf(null);
@@ -105,7 +105,7 @@ public sealed class PageAccessTests
     }
 
     [Fact]
-    public async Task Address_without_a_slash_redirects_relative_to_itself()
+    public async Task URL_without_a_trailing_slash_gets_a_relative_redirect()
     {
         await using var host = await StartAsync();
         using var http = host.ClientOf(null);

@@ -16,7 +16,7 @@ public sealed class ShopOperatorTests(Chromium chromium) : IClassFixture<Chromiu
         = new { userId = "customer-88", email = "anna@example.org", lines = new[] { new { sku = "sofa", quantity = 1 } } };
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Page_explains_an_order_and_why_orders_fail_without_Inventory_Api()
+    public async Task Page_shows_an_order_timeline_and_why_orders_fail_when_inventory_is_down()
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0 }.ForShop());
         await using var shop = new LocalShop(servers.ConnectionString);

@@ -13,7 +13,7 @@ namespace AspireRedis.Pages.Tests.Full;
 public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ShopPageTestBase(host, chromium), IClassFixture<Chromium>
 {
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Who_buys_by_keyboard_sees_the_order_go_to_mailed_and_others_see_the_stock_fall()
+    public async Task Keyboard_purchase_shows_order_progress_and_updates_stock_for_other_visitors()
     {
         await host.PutAsync("page-chair", 7);
         await using var mine = await OpenAsync();
@@ -50,7 +50,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task A_flash_sale_sells_each_of_the_last_items_once_and_shows_who_got_one()
+    public async Task Flash_sale_sells_each_remaining_item_once_and_shows_the_winners()
     {
         await host.PutAsync("page-sofa", 3);
         await using var opened = await OpenAsync();
@@ -72,7 +72,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task The_inside_shows_who_holds_a_lease_who_waits_the_groups_and_the_servers()
+    public async Task System_view_shows_lease_holders_waiters_consumer_groups_and_servers()
     {
         await host.PutAsync("page-lamp", 5);
         await using var opened = await OpenAsync();
@@ -111,7 +111,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task It_says_what_is_missing_takes_no_HTML_and_comes_back_after_a_lost_connection()
+    public async Task Shop_page_reports_errors_escapes_HTML_and_recovers_from_a_lost_connection()
     {
         const string Hostile = "<img src=x onerror=alert(1)>";
         await host.Inventory.PutProductAsync("page-hostile", stock: 1, price: 1, name: Hostile);
@@ -166,7 +166,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Order_shows_that_its_payment_is_awaited_cancelled_and_refunded()
+    public async Task Order_view_shows_pending_cancelled_and_refunded_payments()
     {
         await host.PutAsync("page-desk", 1);
         string[] statuses = ["placed", "awaitingPayment"];
@@ -191,7 +191,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Where_the_inside_is_for_operators_it_shows_the_shop_alone()
+    public async Task Page_shows_only_the_shop_when_the_system_view_is_restricted_to_operators()
     {
         await host.PutAsync("page-stool", 2);
         var asked = 0;
@@ -213,7 +213,7 @@ public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : Shop
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task It_comes_with_a_policy_that_permits_nothing_from_elsewhere_and_no_code_in_the_page()
+    public async Task Content_security_policy_blocks_external_resources_and_inline_scripts()
     {
         using var answer = await host.Orders.GetAsync(new Uri("/", UriKind.Relative));
         answer.EnsureSuccessStatusCode();

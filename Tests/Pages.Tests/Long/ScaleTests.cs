@@ -33,7 +33,7 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         """);
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task No_command_takes_10_ms_and_a_search_can_be_cancelled()
+    public async Task Page_commands_take_under_10_ms_at_scale_and_a_search_can_be_cancelled()
     {
         await using var host = await StartAsync(redis.ConnectionString);
         await FillAsync(host);

@@ -11,7 +11,7 @@ namespace AspireRedis.Pages.Tests.Long;
 public sealed class ShopPageTests(StartedAppHost host, Chromium chromium) : ShopPageTestBase(host, chromium), IClassFixture<Chromium>
 {
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task It_is_legible_to_all_on_a_phone_and_on_a_desk_in_light_and_in_dark()
+    public async Task Shop_page_is_accessible_on_phone_and_desktop_in_light_and_dark_mode()
     {
         var pictures = Path.Combine(Repository.Root, Environment.GetEnvironmentVariable("PAGE_PICTURES") ?? "artifacts/page");
         Directory.CreateDirectory(pictures);

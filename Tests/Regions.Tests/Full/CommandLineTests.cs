@@ -17,7 +17,7 @@ public sealed class CommandLineTests
     [InlineData("'--from' is required", "restore")]
     [InlineData("'eu'", "restore", "eu", "--from", "copy")]
     [InlineData("./run --regions", "status", "--config", "/no/such/file")]
-    public async Task Invalid_arguments_are_named(string message, params string[] arguments)
+    public async Task Error_names_the_invalid_arguments(string message, params string[] arguments)
     {
         using var output = new StringWriter();
         using var error = new StringWriter();

@@ -12,7 +12,7 @@ public sealed class NodeLinkTests
     /// its password, and would permanently consider the server down.
     /// </summary>
     [Fact]
-    public async Task Commands_that_belong_together_arrive_together_also_from_a_process_that_is_killed()
+    public async Task Related_commands_arrive_together_even_if_the_sender_is_killed()
     {
         await using var own = await OwnServers.StartAsync();
         var address = EndPointCollection.TryParse($"{own.Redis.Topology.Primary.Address}")!;

@@ -47,7 +47,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Without_a_write_permit_nothing_is_written()
+    public async Task Writes_are_rejected_without_a_write_permit()
     {
         var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
         Assert.Equal("a", refused.Region);
@@ -57,7 +57,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Every_way_to_write_is_checked()
+    public async Task Every_write_path_checks_the_write_permit()
     {
         await GrantAsync("a", 1, TimeSpan.FromMilliseconds(1));
         await Eventually.TrueAsync(async () => await PermitAsync() is null, "the write permit has expired");
@@ -77,7 +77,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     /// <summary>A failback looks for the last replicated mark. If marks repeated, writes after that mark would be lost.</summary>
     [Fact]
-    public async Task Permits_with_the_same_expiry_time_leave_different_marks()
+    public async Task Permits_with_the_same_expiry_time_store_distinct_markers()
     {
         var clock = new FakeTimeProvider();
         var time = await _link!.ExecuteAsync(default, "TIME");
@@ -133,7 +133,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task A_smaller_epoch_grants_nothing_once_there_was_a_larger_one()
+    public async Task Permit_with_an_older_epoch_is_rejected_after_a_newer_epoch()
     {
         Assert.Null(await GrantAsync("b", 8, TimeSpan.FromMilliseconds(1)));
         Assert.Equal(new RegionPermit("b", 8), await GrantAsync("a", 7, TimeSpan.FromSeconds(60)));
@@ -144,7 +144,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Permit_that_is_being_handed_over_is_not_renewed()
+    public async Task Permit_is_not_renewed_during_a_handover()
     {
         await Redis.Database.StringSetAsync(RegionPermit.HandOverKey, "a 7");
 
@@ -157,7 +157,8 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     [InlineData("acquire", "x", true)]
     [InlineData("acquire", "1", false)]
     [InlineData("release", "x", false)]
-    public async Task Planned_switch_refuses_new_leases_but_neither_limits_nor_releases(string operation, string wanted, bool isRefused)
+    public async Task Planned_switch_blocks_new_leases_but_allows_rate_limits_and_releases(
+        string operation, string wanted, bool isRefused)
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
         await Redis.Database.StringSetAsync(RegionPermit.LastReleasesKey, "a 7");
@@ -201,7 +202,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Holder_and_waiter_from_the_other_region_lose_a_lease_with_only_fenced_writes()
+    public async Task Region_switch_clears_the_old_holder_and_waiter_of_a_fencing_only_lease()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
         // 0x62 is the ASCII code of b, the region's name.
@@ -218,7 +219,8 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     [InlineData("a", 8, "b")]
     [InlineData("c", 8, "a")]
     [InlineData("a", 7, "a")]
-    public async Task Witness_hands_over_only_from_the_current_owner_and_with_a_higher_token(string from, int token, string owner)
+    public async Task Witness_accepts_a_handover_only_from_the_owner_and_with_a_higher_token(
+        string from, int token, string owner)
     {
         await Redis.Database.StringSetAsync([new("lease", "a"), new("fence", "7 6")]);
 
@@ -243,7 +245,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Write_and_renewal_queued_at_a_frozen_server_have_no_effect_after_expiry()
+    public async Task Write_and_renewal_queued_on_a_frozen_server_have_no_effect_after_expiry()
     {
         await GrantAsync("a", 7, TimeSpan.FromMilliseconds(700));
         Server.Freeze();
@@ -272,7 +274,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Durability_Region_is_not_supported_without_regions()
+    public async Task Region_durability_requires_regions_to_be_configured()
     {
         await using var plain = await RedisDeployment.ConnectAsync(fixture.ConnectionString);
         await using var writer = new DurableWriter(plain, Options.Create(new DurableWriterOptions()));
@@ -282,7 +284,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Without_regions_a_script_is_sent_as_it_is()
+    public async Task Script_is_sent_unchanged_when_regions_are_not_configured()
     {
         await using var plain = await RedisDeployment.ConnectAsync(fixture.ConnectionString);
         Assert.Equal(1, (int)await plain.EvaluateAsync(s_add, ["list"], ["x"]));

@@ -6,7 +6,7 @@ namespace AspireRedis.Regions.Tests.Full;
 public sealed class RegionOptionsTests
 {
     [Fact]
-    public async Task Options_that_can_be_used_are_accepted()
+    public async Task Valid_region_options_are_accepted()
     {
         await using var agent = new RegionAgent(Valid());
         Assert.False(agent.IsWorking);
@@ -20,7 +20,7 @@ public sealed class RegionOptionsTests
     [InlineData("MaxPause")]
     [InlineData("InitialRegion")]
     [InlineData("DownAfter")]
-    public void Each_is_named(string option)
+    public void Error_names_each_invalid_region_option(string option)
     {
         var options = Valid();
         switch (option)
@@ -54,7 +54,7 @@ public sealed class RegionOptionsTests
     [InlineData("127.0.0.1:1", "no Sentinels: a single server, or a Redis Cluster")]
     [InlineData("127.0.0.1:1,serviceName=one,password=x", "one service name for both")]
     [InlineData("127.0.0.1:1,serviceName=two,password=p", "one password for both")]
-    public void Regions_that_cannot_be_told_apart_are_refused(string connectionString, string why)
+    public void Duplicate_regions_are_rejected(string connectionString, string why)
     {
         var options = Valid();
         options.Regions[1].ConnectionString = connectionString;
@@ -62,7 +62,7 @@ public sealed class RegionOptionsTests
     }
 
     [Fact]
-    public void What_nodes_are_told_and_where_this_process_connects_are_two_things()
+    public void Replication_addresses_and_client_addresses_are_mapped_separately()
     {
         var region = Valid().Regions[0];
         region.Links["127.0.0.1:5"] = "192.0.2.1:7001";
@@ -77,7 +77,7 @@ public sealed class RegionOptionsTests
     }
 
     [Fact]
-    public void A_map_that_cannot_be_read_is_refused()
+    public void Malformed_region_endpoint_map_is_rejected()
     {
         var options = Valid();
         options.Regions[1].EndpointMap = "127.0.0.1:6";

@@ -30,7 +30,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     }
 
     [Fact]
-    public async Task Write_at_level_Region_is_acknowledged_only_when_the_standby_has_it()
+    public async Task Write_with_Region_durability_is_acknowledged_only_after_reaching_the_standby()
     {
         var (active, standby) = await shared.ReadyAsync();
         for (var i = 0; i < 5; i++)
@@ -46,7 +46,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     }
 
     [Fact]
-    public async Task Lost_region_is_replaced_by_its_standby_and_failback_saves_the_writes_that_only_it_had()
+    public async Task Standby_replaces_a_lost_region_and_failback_saves_its_unreplicated_writes()
     {
         var (active, standby) = await shared.ReadyAsync();
         await active.WriteAsync(20);
@@ -97,7 +97,8 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     [Theory]
     [InlineData("held", false)]
     [InlineData("handed over", true)]
-    public async Task Switch_of_a_killed_operator_is_undone_before_the_handover_and_completed_after_it(string step, bool isCompleted)
+    public async Task Interrupted_switch_rolls_back_before_the_handover_and_completes_after_it(
+        string step, bool isCompleted)
     {
         var (active, standby) = await shared.ReadyAsync();
 

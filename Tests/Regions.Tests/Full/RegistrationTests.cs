@@ -8,7 +8,7 @@ namespace AspireRedis.Regions.Tests.Full;
 public sealed class RegistrationTests
 {
     [Fact]
-    public async Task Monitor_that_is_registered_by_hand_guards_the_deployment()
+    public async Task Manually_registered_region_monitor_guards_the_deployment()
     {
         await using var monitor = new RegionMonitor(RegionOptionsTests.Valid());
         await using var provider = Services().AddSingleton(monitor).AddRedisCoordinationCore().Services.BuildServiceProvider();
@@ -17,7 +17,7 @@ public sealed class RegistrationTests
     }
 
     [Fact]
-    public async Task Monitor_that_is_registered_as_a_hosted_service_only_is_refused()
+    public async Task Region_monitor_registered_only_as_a_hosted_service_is_rejected()
     {
         await using var provider = Services().AddSingleton(RegionOptionsTests.Valid())
             .AddHostedService<RegionMonitor>().AddRedisCoordinationCore().Services.BuildServiceProvider();

@@ -10,7 +10,7 @@ public sealed class RestoreTests
     private const string Inside = "192.0.2.1";
 
     [Fact]
-    public async Task A_primary_is_verified_by_its_own_address_wherever_it_is_reached()
+    public async Task Restore_verifies_the_primary_certificate_against_its_unmapped_address()
     {
         using var directory = new TemporaryDirectory();
         var tls = TestRunTls.Authority.Write(directory.Path, ["127.0.0.1"]);

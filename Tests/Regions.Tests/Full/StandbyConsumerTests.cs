@@ -14,7 +14,7 @@ public sealed class StandbyConsumerTests(RedisFixture redis) : IClassFixture<Red
     private const string Stream = "events:arrival:{default}";
 
     [Fact]
-    public async Task Consumers_of_a_standby_handle_nothing_and_start_when_their_region_becomes_active()
+    public async Task Standby_consumers_stay_idle_until_their_region_becomes_active()
     {
         var server = redis.Redis.Topology.Primary.Address;
         await using var monitor = new RegionMonitor(new RegionOptions

@@ -16,7 +16,7 @@ public sealed class FailbackTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task A_primary_that_died_in_a_switch_and_comes_back_behind_it_is_failed_back_alone()
+    public async Task Failback_recovers_a_single_primary_that_died_during_a_region_switch()
     {
         var agent = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

@@ -21,7 +21,7 @@ public sealed class KilledTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task A_switch_is_undone_before_the_lease_was_handed_over_and_ended_behind_that()
+    public async Task Killed_region_switch_is_undone_before_the_handover_and_completed_after_it()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -61,7 +61,7 @@ public sealed class KilledTests : IAsyncLifetime
     [InlineData("leased")]
     [InlineData("recorded")]
     [InlineData("kept")]
-    public async Task A_promotion_is_ended_by_the_other_agent_of_the_region(string step)
+    public async Task Second_agent_of_the_region_completes_an_interrupted_promotion(string step)
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await using var first = PuppetProcess.Start(
@@ -83,7 +83,7 @@ public sealed class KilledTests : IAsyncLifetime
     [Theory]
     [InlineData("leased")]
     [InlineData("promoted")]
-    public async Task A_promotion_by_command_is_ended_by_the_agent_or_made_again_when_nothing_was_decided(string step)
+    public async Task Interrupted_manual_promotion_is_completed_by_the_agent_or_can_be_rerun(string step)
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -108,7 +108,7 @@ public sealed class KilledTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_failback_is_begun_again_keeps_what_only_the_lost_region_has_and_leaves_one_that_can_be_promoted()
+    public async Task Interrupted_failback_can_be_rerun_and_keeps_the_unreplicated_writes()
     {
         var agent = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

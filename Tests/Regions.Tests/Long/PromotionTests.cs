@@ -18,7 +18,7 @@ public sealed class PromotionTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task After_kill_9_of_everything_in_A_B_is_promoted_and_A_cannot_write_when_it_is_back()
+    public async Task Standby_is_promoted_when_the_active_region_dies_and_the_old_one_is_fenced()
     {
         var agent = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B, o => o.PromoteAutomatically = true);
@@ -62,7 +62,7 @@ public sealed class PromotionTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_region_that_was_frozen_and_wakes_after_the_promotion_of_the_other_accepts_nothing_and_follows_it()
+    public async Task Frozen_region_rejects_writes_and_becomes_the_standby_when_it_resumes()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B, o => o.PromoteAutomatically = true);
@@ -96,7 +96,7 @@ public sealed class PromotionTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_region_that_is_cut_off_from_the_witnesses_stops_accepting_when_its_lease_is_over()
+    public async Task Region_cut_off_from_the_witnesses_rejects_writes_after_its_lease_expires()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         var standby = await Regions.StartAgentAsync(TwoRegions.B, o => o.PromoteAutomatically = true);
@@ -131,7 +131,7 @@ public sealed class PromotionTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_region_that_was_cut_off_from_the_witnesses_follows_the_other_by_itself_though_keys_have_expired_in_it()
+    public async Task Isolated_region_rejoins_as_the_standby_even_if_keys_expired_meanwhile()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -159,7 +159,7 @@ public sealed class PromotionTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Services_of_a_promoted_region_write_before_a_Sentinel_names_its_primary()
+    public async Task Services_in_a_promoted_region_can_write_before_Sentinels_report_its_primary()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

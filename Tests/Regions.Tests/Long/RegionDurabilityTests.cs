@@ -18,7 +18,7 @@ public sealed class RegionDurabilityTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task What_is_acknowledged_at_level_Region_is_in_the_standby_and_nothing_is_while_that_is_away()
+    public async Task Region_durability_acknowledges_writes_only_when_the_standby_has_them()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B, o => o.PromoteAutomatically = true);

@@ -17,7 +17,7 @@ public sealed class StandbyTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task A_failover_in_the_active_region_is_followed_and_what_only_the_standby_has_is_written_there_again()
+    public async Task Standby_follows_a_failover_in_the_active_region_and_restores_its_lost_writes()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         var agent = await Regions.StartAgentAsync(TwoRegions.B);
@@ -54,7 +54,7 @@ public sealed class StandbyTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_agent_that_ends_is_replaced_in_time_and_a_head_that_is_lost_too()
+    public async Task Stopped_region_agent_and_lost_standby_head_node_are_replaced_in_time()
     {
         var first = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

@@ -19,7 +19,7 @@ public sealed class SwitchTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Switches_in_both_directions_lose_nothing_and_hold_writes_up_for_a_moment()
+    public async Task Switches_in_both_directions_lose_nothing_and_pause_writes_only_briefly()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -118,7 +118,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_client_that_has_taken_its_primary_for_a_replica_writes_when_that_is_the_primary_again()
+    public async Task Client_resumes_writing_when_its_demoted_primary_is_promoted_again()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -137,7 +137,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Consumers_of_a_standby_read_nothing_and_begin_when_it_is_active()
+    public async Task Standby_consumers_read_nothing_until_a_switch_activates_their_region()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -182,7 +182,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_lease_under_which_one_only_writes_with_its_token_is_free_in_the_next_region_and_others_are_not()
+    public async Task Region_switch_frees_fencing_only_leases_and_keeps_all_other_leases_held()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -216,7 +216,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_switch_is_undone_when_the_standby_does_not_catch_up_and_only_one_is_made_at_a_time()
+    public async Task Switch_rolls_back_if_the_standby_lags_and_concurrent_switches_are_rejected()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -267,7 +267,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_primary_that_dies_in_the_middle_of_a_switch_is_replaced_in_its_region_and_a_witness_that_is_lost_is_not_missed()
+    public async Task Switch_tolerates_the_loss_of_a_primary_and_a_witness()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

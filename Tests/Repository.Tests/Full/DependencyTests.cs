@@ -16,7 +16,7 @@ public sealed class DependencyTests
     private static readonly string[] s_permitted = ["Apache-2.0", "BSD-2-Clause", "BSD-3-Clause", "MIT"];
 
     [Fact]
-    public void Every_licence_is_one_of_those_that_are_permitted()
+    public void Every_dependency_has_an_allowed_license()
     {
         var dependencies = Dependencies.ByProject.SelectMany(project => project).Distinct().ToList();
         Assert.NotEmpty(dependencies);
@@ -24,7 +24,7 @@ public sealed class DependencyTests
     }
 
     [Fact]
-    public void The_page_of_dependencies_lists_them_all()
+    public void Dependencies_page_lists_every_dependency()
     {
         var page = Path.Combine(SourceTree.Root, "docs", "dependencies.md");
         var text = File.ReadAllText(page);

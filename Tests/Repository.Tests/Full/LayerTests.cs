@@ -71,7 +71,7 @@ public sealed partial class LayerTests
     [InlineData("src/Coordination")]
     [InlineData("src/AspNetCore")]
     [InlineData("src/Hosting")]
-    public void One_using_directive_reaches_every_public_type(string package)
+    public void One_using_directive_covers_every_public_type(string package)
         => SourceTreeTests.AssertNone(SourceTree.Lines($"{package}/PublicAPI.Unshipped.txt")
             .Where(line => Regex.IsMatch(line, @"^AspireRedis\.[\w.]+$") && line.Count(c => c == '.') != 2));
 

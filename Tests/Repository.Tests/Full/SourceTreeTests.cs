@@ -10,7 +10,7 @@ public sealed partial class SourceTreeTests
 
     // Lines with a string literal may be longer, so that the whole text can be found with a search.
     [Fact]
-    public void Lines_of_code_have_at_most_140_columns_unless_a_text_is_in_them()
+    public void Code_lines_have_at_most_140_columns_unless_they_contain_a_string()
         => AssertNone(Find([".cs", ".lua"], line => line.Length > MaxColumns && !line.Contains('"', StringComparison.Ordinal)));
 
     [Fact]
@@ -19,11 +19,11 @@ public sealed partial class SourceTreeTests
             line => RegistryHost().IsMatch(line)));
 
     [Fact]
-    public void Nothing_is_left_to_do_in_a_comment()
+    public void Comments_contain_no_unfinished_work_markers()
         => AssertNone(Find([".cs", ".lua", ".csproj", ".props", ".targets"], line => LeftToDo().IsMatch(line)));
 
     [Fact]
-    public void Names_of_scripts_outside_of_the_tests_are_unique()
+    public void Production_scripts_have_unique_names()
     {
         var paths = SourceTree.Files(".lua").Where(path => !path.StartsWith("Tests/", StringComparison.Ordinal)).ToList();
         Assert.NotEmpty(paths);
@@ -47,7 +47,7 @@ public sealed partial class SourceTreeTests
     /// request, such as its trace and log scopes.
     /// </summary>
     [Fact]
-    public void Packages_start_threads_timers_and_connections_only_in_the_background()
+    public void Packages_start_background_work_without_capturing_the_execution_context()
         => AssertNone(Find([".cs"], line => Starter().IsMatch(line) && !line.Contains("Background.Start(", StringComparison.Ordinal))
             .Where(place => PackageOfApplications().IsMatch(place) && !place.Contains("/Background.cs:", StringComparison.Ordinal)));
 
@@ -57,7 +57,7 @@ public sealed partial class SourceTreeTests
             .Where(place => PackageOfApplications().IsMatch(place)));
 
     [Fact]
-    public void Failover_durability_and_switchover_take_their_time_from_a_TimeProvider()
+    public void Failover_durability_and_switchover_code_uses_TimeProvider()
         => AssertNone(Find([".cs"], line => Regex.IsMatch(line, @"Stopwatch\.|TickCount|\.UtcNow"))
             .Where(place => Regex.IsMatch(place, "^src/Coordination/(Connection|Durability|Switchover)/")));
 

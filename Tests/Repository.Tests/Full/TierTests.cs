@@ -21,7 +21,7 @@ public sealed partial class TierTests
     }
 
     [Fact]
-    public void Namespace_names_the_tier_of_its_folder()
+    public void Test_namespace_matches_the_tier_of_its_folder()
     {
         var sources = TestSources.Where(path => s_tiers.Contains(FolderOf(path))).ToList();
 

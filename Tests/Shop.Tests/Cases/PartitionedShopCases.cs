@@ -41,7 +41,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task A_worker_that_is_killed_in_between_loses_no_mail()
+    public async Task No_email_is_lost_when_a_worker_is_killed_during_processing()
     {
         const int Count = 12;
         var sku = await _shop.NewProductAsync(2 * Count);
@@ -86,7 +86,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task Basket_over_partitions_takes_nothing_if_one_product_is_bought_while_it_waits_for_leases()
+    public async Task Order_across_partitions_reserves_nothing_if_a_product_sells_out_meanwhile()
     {
         var (first, second) = (await NewProductInAsync(0, stock: 10), await NewProductInAsync(1, stock: 1));
         var lease = await _shop.InventoryInstance.Get<ILeaseProvider>().AcquireAsync(_shop.Partitions.StockLockOf(first));
@@ -103,7 +103,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task Half_reserved_basket_is_completed_by_a_repetition_or_returned_by_its_timer()
+    public async Task Partly_reserved_basket_is_completed_by_a_retry_or_released_by_its_timer()
     {
         var (first, second) = (await NewProductInAsync(0, stock: 2), await NewProductInAsync(1, stock: 1));
         var (repeated, abandoned) = (ShopSystem.NewOrderId(), ShopSystem.NewOrderId());
@@ -120,7 +120,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task Refused_baskets_over_partitions_make_no_other_buyer_see_out_of_stock()
+    public async Task Rejected_baskets_across_partitions_cause_no_false_out_of_stock_errors()
     {
         var (console, game) = (await NewProductInAsync(0, stock: 20), await NewProductInAsync(1, stock: 5));
 
@@ -153,7 +153,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task A_customers_orders_are_paged_over_the_partitions_newest_first_while_others_are_placed()
+    public async Task Customer_orders_are_paged_newest_first_across_partitions_during_new_orders()
     {
         const int Count = 14;
         var user = $"pages-{Guid.NewGuid():N}";
@@ -187,7 +187,7 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     }
 
     [Fact]
-    public async Task A_page_has_its_script_the_list_of_products_and_the_way_of_an_order()
+    public async Task Shop_page_serves_its_script_the_product_list_and_live_order_progress()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         Assert.Contains("page.js", await _shop.Orders.GetStringAsync("/"), StringComparison.Ordinal);
@@ -207,7 +207,8 @@ public abstract class PartitionedShopCases(ShopSystem shop)
     [InlineData(ShopSystem.InventoryApi, "8", "this process uses 8 partitions")]
     [InlineData(ShopSystem.NotificationsWorker, "1", "this process uses 1 partitions")]
     [InlineData(ShopSystem.OrdersApi, "0", "Orders:Partitions is '0'; it must be a number from 1 to 128.")]
-    public async Task A_service_with_another_number_does_not_start(string service, string number, string reason)
+    public async Task Service_with_a_different_partition_count_does_not_start(
+        string service, string number, string reason)
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(
             () => _shop.StartAnotherAsync(service, new KeyValuePair<string, string?>("Orders__Partitions", number)));

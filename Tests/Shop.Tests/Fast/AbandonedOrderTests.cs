@@ -6,7 +6,7 @@ namespace AspireRedis.Shop.Tests.Fast;
 public sealed class AbandonedOrderTests
 {
     [Fact]
-    public async Task Caller_who_leaves_too_many_lines_unpaid_is_refused_until_the_next_day()
+    public async Task Caller_with_too_many_unpaid_order_lines_is_blocked_until_the_next_day()
     {
         await using var shop = await ShopSystem.StartInMemoryAsync(
             isManual: false, KeyValuePair.Create("Reservations__MaxAbandonedLines", (string?)"4"));

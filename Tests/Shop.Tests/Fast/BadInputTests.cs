@@ -164,7 +164,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [Theory]
     [InlineData("memory")]
     [InlineData("region, region")]
-    public async Task A_durability_that_is_not_to_be_had_is_refused(string level)
+    public async Task Unsupported_Durability_header_is_rejected(string level)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(_sku)) };
         request.Headers.Add("Durability", level);
@@ -175,12 +175,12 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
 
     [Theory]
     [MemberData(nameof(BadOrders))]
-    public Task A_bad_order_is_refused_with_a_reason(string body, int status, string reason)
+    public Task Bad_order_is_rejected_with_a_reason(string body, int status, string reason)
         => AssertRefusedAsync(_shop.Orders, HttpMethod.Post, "/orders", body, status, reason);
 
     [Theory]
     [MemberData(nameof(BadProducts))]
-    public Task A_bad_product_is_refused_with_a_reason(string sku, string body, int status, string reason)
+    public Task Bad_product_is_rejected_with_a_reason(string sku, string body, int status, string reason)
         => AssertRefusedAsync(_shop.Inventory, HttpMethod.Put, $"/products/{sku}", body, status, reason);
 
     [Theory]
@@ -189,12 +189,12 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("counts/1", """{"quantity":1000001}""", "quantity")]
     [InlineData("counts/1", """{"quantity":1.5}""", "$.quantity")]
     [InlineData("counts/a%20b", """{"quantity":1}""", "id")]
-    public Task Bad_stock_change_is_refused_with_a_reason(string change, string body, string reason)
+    public Task Bad_stock_change_is_rejected_with_a_reason(string change, string body, string reason)
         => AssertRefusedAsync(_shop.Inventory, HttpMethod.Put, $"/products/SKU/{change}", body, 400, reason);
 
     [Theory]
     [MemberData(nameof(BadReservations))]
-    public Task A_bad_reservation_is_refused_with_a_reason(string orderId, string body, int status, string reason)
+    public Task Bad_reservation_is_rejected_with_a_reason(string orderId, string body, int status, string reason)
         => AssertRefusedAsync(_shop.Inventory, HttpMethod.Put, $"/reservations/{orderId}", body, status, reason);
 
     [Fact]
@@ -219,7 +219,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("PUT", "products/SKU", "application/json; charset=bogus")]
     [InlineData("PUT", "products/SKU", "application/json; charset=\"bogus\"")]
     [InlineData("PUT", "reservations/bad-20", "application/json; charset=bogus")]
-    public async Task A_body_of_another_content_type_is_answered_415(string method, string path, string? contentType)
+    public async Task Unsupported_content_type_gets_415(string method, string path, string? contentType)
     {
         using var request = new HttpRequestMessage(new HttpMethod(method), $"/{path.Replace("SKU", _sku, StringComparison.Ordinal)}")
         {
@@ -238,7 +238,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("POST", "orders", true)]
     [InlineData("PUT", "products/SKU", false)]
     [InlineData("PUT", "reservations/bad-21", false)]
-    public async Task A_body_that_is_too_large_is_answered_413(string method, string path, bool chunked)
+    public async Task Oversized_body_gets_413(string method, string path, bool chunked)
     {
         var body = $$"""{"userId":"{{new string('8', 70_000)}}","name":"{{new string('8', 70_000)}}","lines":[]}""";
         using var request = new HttpRequestMessage(new HttpMethod(method), $"/{path.Replace("SKU", _sku, StringComparison.Ordinal)}")
@@ -265,7 +265,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("POST", "products/SKU", 405)]
     [InlineData("GET", "reservations/bad-22", 405)]
     [InlineData("DELETE", "reservations/bad-22", 405)]
-    public async Task What_is_not_there_or_not_allowed_is_a_problem_too(string method, string path, int status)
+    public async Task Unknown_path_or_method_gets_problem_details(string method, string path, int status)
     {
         using var request = new HttpRequestMessage(new HttpMethod(method), $"/{path.Replace("SKU", _sku, StringComparison.Ordinal)}");
         using var response = await ApiOf(path).SendAsync(request);
@@ -276,7 +276,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("products/no-such-sku")]
     [InlineData("products/a%20b")]
     [InlineData("products/no-such-sku/sales")]
-    public async Task An_unknown_SKU_is_one_type_of_problem_wherever_it_is_met(string path)
+    public async Task Unknown_SKU_gets_the_same_problem_type_on_every_endpoint(string path)
     {
         using var response = await _shop.Inventory.GetAsync($"/{path}");
         await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownSku);
@@ -305,14 +305,14 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Product_may_have_the_SKU_stream()
+    public async Task Product_with_the_SKU_stream_does_not_clash_with_the_live_stream_route()
     {
         await _shop.PutProductAsync("stream", stock: 3);
         Assert.Equal(3, await _shop.StockAsync("stream"));
     }
 
     [Fact]
-    public async Task Text_of_any_language_is_taken()
+    public async Task Text_in_any_language_is_accepted()
     {
         var sku = ShopSystem.NewSku();
         const string Name = "כיסא משרדי „Größe 4“ 椅子 👩\u200D💻 O'Neill";
@@ -324,7 +324,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     [InlineData("10.00", 10)]
     [InlineData("1e1", 10)]
     [InlineData("1000e-2", 10)]
-    public async Task A_price_may_be_written_in_any_way_that_JSON_has(string written, int price)
+    public async Task Price_accepts_every_JSON_number_format(string written, int price)
     {
         var sku = ShopSystem.NewSku();
         using var content = new StringContent($$"""{"name":"Chair","price":{{written}}}""", Encoding.UTF8, Json);
@@ -334,7 +334,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_OpenAPI_documents_name_the_endpoints()
+    public async Task OpenAPI_documents_list_the_endpoints()
     {
         var orders = await PathsAsync(_shop.Orders);
         Assert.Equal(["get", "post"], Methods(orders, "/orders"));

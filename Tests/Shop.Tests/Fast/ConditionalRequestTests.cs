@@ -55,7 +55,7 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Product_is_not_sent_again_until_it_changes()
+    public async Task Conditional_GET_returns_the_product_only_after_it_changes()
     {
         using var created = await PutAsync(1, "If-None-Match", "*");
 
@@ -67,7 +67,7 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Count_from_before_a_sale_is_refused_although_the_stock_is_restored()
+    public async Task Stock_count_with_an_ETag_from_before_a_sale_is_rejected_even_after_restocking()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         using var counted = await _shop.Inventory.GetAsync($"/products/{sku}");
@@ -84,7 +84,7 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Count_with_the_current_ETag_is_recorded_and_can_be_repeated()
+    public async Task Stock_count_with_the_current_ETag_is_recorded_and_can_be_repeated()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         using var counted = await _shop.Inventory.GetAsync($"/products/{sku}");

@@ -6,7 +6,7 @@ public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task A_declined_order_is_rejected_its_items_are_back_and_the_customer_is_told()
+    public async Task Declined_payment_rejects_the_order_restocks_its_items_and_emails_the_customer()
     {
         // Two items exceed the limit of Orders:DeclineAbove, which is 10,000 by default.
         var sku = await _shop.NewProductAsync(stock: 5, price: 5000.01m);
@@ -21,7 +21,7 @@ public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task An_address_gets_one_mail_about_declined_payments_in_an_interval()
+    public async Task Declined_payment_emails_are_limited_to_one_per_address_and_interval()
     {
         var sku = await _shop.NewProductAsync(stock: 100, price: 10_001);
         var answers = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => _shop.PlaceOrderAsync(
@@ -40,7 +40,7 @@ public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Items_of_many_declined_and_many_paid_orders_end_where_they_belong()
+    public async Task Stock_is_correct_after_many_declined_and_paid_orders()
     {
         var sku = await _shop.NewProductAsync(stock: 1000, price: 100);
 
@@ -56,7 +56,7 @@ public sealed class DeclinedPaymentTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task The_limit_itself_is_paid()
+    public async Task Order_at_exactly_the_payment_limit_is_paid()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 10_000);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));

@@ -13,7 +13,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Twenty_repetitions_at_once_are_one_order()
+    public async Task Twenty_concurrent_duplicate_requests_create_one_order()
     {
         var sku = await _shop.NewProductAsync(stock: 25);
         var key = Guid.NewGuid().ToString();
@@ -27,7 +27,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task A_repetition_gets_the_answer_of_the_first_request_also_when_the_order_has_gone_on()
+    public async Task Repeated_request_gets_the_original_response_after_the_order_has_progressed()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var key = Guid.NewGuid().ToString();
@@ -45,7 +45,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Refusal_is_repeated_for_two_minutes_and_then_frees_the_key()
+    public async Task Rejection_is_replayed_for_two_minutes_and_then_the_idempotency_key_is_freed()
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
@@ -62,7 +62,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Late_refusal_does_not_free_the_key_of_an_order_that_was_placed_meanwhile()
+    public async Task Late_rejection_does_not_free_the_idempotency_key_of_a_placed_order()
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
@@ -84,7 +84,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task A_declined_order_keeps_its_key()
+    public async Task Declined_order_keeps_its_idempotency_key()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 20_000);
         var key = Guid.NewGuid().ToString();
@@ -95,7 +95,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Two_keys_are_refused()
+    public async Task Request_with_two_idempotency_keys_is_rejected()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var body = JsonSerializer.Serialize(OrderRequest.For(sku), JsonSerializerOptions.Web);
@@ -113,7 +113,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task A_key_that_was_used_for_another_order_is_refused()
+    public async Task Idempotency_key_reused_for_a_different_order_is_rejected()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var key = Guid.NewGuid().ToString();
@@ -126,7 +126,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Keys_of_two_customers_do_not_meet()
+    public async Task Idempotency_keys_of_different_customers_do_not_collide()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var key = Guid.NewGuid().ToString();
@@ -142,7 +142,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     [InlineData("")]
     [InlineData("   ")]
     [InlineData(null)]
-    public async Task A_blank_or_too_long_key_is_refused(string? key)
+    public async Task Blank_or_overlong_idempotency_key_is_rejected(string? key)
     {
         var sku = await _shop.NewProductAsync(stock: 1);
 
@@ -153,7 +153,7 @@ public sealed class IdempotencyTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task The_longest_key_is_taken()
+    public async Task Idempotency_key_of_maximum_length_is_accepted()
     {
         var sku = await _shop.NewProductAsync(stock: 2);
         var key = new string('k', 255);

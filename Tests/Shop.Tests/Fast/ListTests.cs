@@ -10,7 +10,7 @@ public sealed class ListTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Products_are_paged_without_gap_or_repeat_while_others_are_added()
+    public async Task Products_are_paged_without_gaps_or_duplicates_while_others_are_added()
     {
         // These products come before those of all other tests.
         const string Prefix = "0-";
@@ -44,7 +44,7 @@ public sealed class ListTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task A_customers_orders_are_paged_newest_first_while_others_are_placed_and_deleted()
+    public async Task Customer_orders_are_paged_newest_first_while_others_are_placed_and_deleted()
     {
         var customer = $"customer {Guid.NewGuid():N}";
         var sku = await _shop.NewProductAsync(stock: 100);
@@ -88,7 +88,7 @@ public sealed class ListTests(MemoryShopFixture fixture)
     [InlineData("orders?userId=88&limit=0", "limit")]
     [InlineData("orders?userId=88&limit=1e1", "limit")]
     [InlineData("orders?userId=88&cursor=1", "cursor")]
-    public async Task A_bad_page_is_refused_with_a_reason(string query, string reason)
+    public async Task Invalid_paging_parameters_are_rejected_with_a_reason(string query, string reason)
     {
         var api = query.StartsWith("orders", StringComparison.Ordinal) ? _shop.Orders : _shop.Inventory;
         using var response = await api.GetAsync($"/{query}");

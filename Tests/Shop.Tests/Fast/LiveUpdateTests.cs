@@ -53,7 +53,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Stream_of_an_old_order_without_a_mail_ends()
+    public async Task Live_stream_ends_for_an_old_order_that_has_no_email()
     {
         var then = _shop.Memory.Clock.GetUtcNow().AddHours(-1);
         var order = new Order(ShopSystem.NewOrderId(), "88", [], [new(OrderStatus.Placed, then), new(OrderStatus.Confirmed, then)]);
@@ -64,14 +64,14 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Unknown_order_has_no_stream()
+    public async Task Unknown_order_has_no_live_stream()
     {
         using var response = await EventStream.SendAsync(_shop.Orders, $"/orders/{new string('0', 32)}/stream", null);
         await response.AssertProblemAsync(HttpStatusCode.NotFound, ProblemTypes.UnknownOrder);
     }
 
     [Fact]
-    public async Task Streams_end_when_the_service_stops()
+    public async Task Live_streams_end_when_the_service_stops()
     {
         await using var inventory = await _shop.StartAnotherAsync(ShopSystem.InventoryApi);
         await using var stream = await EventStream.OpenAsync(inventory.Http, "/product-stream");

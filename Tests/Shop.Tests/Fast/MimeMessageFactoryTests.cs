@@ -9,7 +9,7 @@ namespace AspireRedis.Shop.Tests.Fast;
 public sealed class MimeMessageFactoryTests
 {
     [Fact]
-    public void No_mail_is_kept_once_it_was_sent()
+    public void Factory_keeps_no_reference_to_a_created_message()
     {
         var composer = new MimeMessageFactory(Options.Create(new MailOptions()));
 

@@ -10,7 +10,7 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task What_takes_a_key_says_so()
+    public async Task OpenAPI_document_marks_the_endpoints_that_require_a_bearer_token()
     {
         var document = await DocumentAsync(_shop.Inventory);
         var scheme = document.GetProperty("components").GetProperty("securitySchemes").GetProperty("Bearer");
@@ -30,7 +30,7 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task The_page_to_browse_an_API_loads_nothing_from_elsewhere()
+    public async Task API_browser_page_loads_no_external_resources()
     {
         foreach (var api in new[] { _shop.Orders, _shop.Inventory })
         {

@@ -10,7 +10,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task A_product_is_created_and_then_replaced()
+    public async Task Product_is_created_and_then_replaced()
     {
         var sku = ShopSystem.NewSku();
 
@@ -25,7 +25,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task An_event_that_comes_a_second_time_changes_nothing()
+    public async Task Duplicate_event_changes_nothing()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
@@ -42,7 +42,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task An_order_of_several_products_takes_of_each_and_sums_up()
+    public async Task Order_with_several_products_reduces_each_stock_and_sums_the_prices()
     {
         var chair = await _shop.NewProductAsync(stock: 5, price: 49.90m);
         var table = await _shop.NewProductAsync(stock: 5, price: 100.05m);
@@ -60,7 +60,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task An_order_of_several_products_takes_nothing_when_one_is_short()
+    public async Task Order_with_several_products_reserves_nothing_when_one_is_out_of_stock()
     {
         var plenty = await _shop.NewProductAsync(stock: 5);
         var scarce = await _shop.NewProductAsync(stock: 1);
@@ -74,7 +74,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task The_second_buyer_of_the_last_item_is_told_that_it_is_sold_out()
+    public async Task Second_buyer_of_the_last_item_gets_a_sold_out_error()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var first = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
@@ -93,7 +93,7 @@ public sealed class OrderFlowTests(MemoryShopFixture fixture)
     [InlineData("a.b.c@example.org")]
     [InlineData("a@localhost")]
     [InlineData("A.B-C_d@1-2.example")]
-    public async Task An_address_that_is_taken_can_be_mailed_to(string email)
+    public async Task Every_accepted_email_address_can_receive_the_confirmation(string email)
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, email: email));

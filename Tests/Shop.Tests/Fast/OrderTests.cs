@@ -53,7 +53,7 @@ public sealed class OrderTests
         });
 
     [Fact]
-    public void No_sequence_of_events_both_sells_and_returns_the_items_or_keeps_money_without_them()
+    public void No_event_sequence_both_sells_and_restocks_items_or_keeps_money_without_a_sale()
     {
         Explore(OrderIn(Placed), [], []);
 
@@ -88,7 +88,7 @@ public sealed class OrderTests
     [InlineData("declined")]
     [InlineData("timeout")]
     [InlineData("operator")]
-    public void Unpaid_order_returns_all_its_products_and_marks_its_email_as_limited(string name)
+    public void Unpaid_order_restocks_its_products_and_its_email_is_rate_limited(string name)
     {
         var (_, events) = s_events[name](OrderIn(AwaitingPayment));
 

@@ -55,7 +55,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     }
 
     [Fact]
-    public async Task Decline_after_a_payment_leaves_the_items_sold()
+    public async Task Decline_that_arrives_after_a_payment_leaves_the_items_sold()
     {
         var orderId = await PlaceAsync();
         await _shop.PayAsync(orderId);
@@ -68,7 +68,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     }
 
     [Fact]
-    public async Task Count_during_an_unpaid_order_does_not_double_its_items()
+    public async Task Stock_count_during_an_unpaid_order_does_not_count_its_items_twice()
     {
         var orderId = await PlaceAsync();
 
@@ -80,7 +80,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     }
 
     [Fact]
-    public async Task Order_that_was_paid_in_time_is_confirmed_although_its_timeout_arrives_first()
+    public async Task Order_paid_in_time_is_confirmed_even_if_its_timeout_event_arrives_first()
     {
         var orderId = await PlaceAsync();
 
@@ -143,7 +143,7 @@ public sealed class PendingPaymentTests(ManualMemoryShopFixture fixture) : IClas
     }
 
     [Fact]
-    public async Task Order_is_cancelled_and_refunded_although_the_gateway_fails()
+    public async Task Order_is_cancelled_and_refunded_even_if_the_gateway_fails()
     {
         var orderId = await PlaceDuringOutageAsync();
         await CancelAsync(orderId);

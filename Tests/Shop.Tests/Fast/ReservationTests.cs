@@ -10,7 +10,7 @@ public sealed class ReservationTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Items_whose_order_never_comes_are_back_after_the_deadline_for_good()
+    public async Task Reservation_without_an_order_is_permanently_released_after_its_deadline()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var orderId = ShopSystem.NewOrderId();
@@ -27,7 +27,7 @@ public sealed class ReservationTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Order_is_not_placed_after_its_items_have_returned()
+    public async Task Order_is_not_placed_after_its_reservation_was_released()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         await using var inventory = await InventoryProxy.StartAsync(_shop.InventoryInstance.Url);
@@ -61,7 +61,7 @@ public sealed class ReservationTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Refused_basket_reserves_nothing_and_can_be_repeated()
+    public async Task Rejected_basket_reserves_nothing_and_can_be_repeated()
     {
         var (plenty, scarce) = (await _shop.NewProductAsync(stock: 3), await _shop.NewProductAsync(stock: 1));
         var orderId = ShopSystem.NewOrderId();
@@ -95,7 +95,7 @@ public sealed class ReservationTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Delayed_reservation_of_a_paid_order_takes_nothing_more()
+    public async Task Delayed_duplicate_reservation_for_a_paid_order_takes_no_more_stock()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var orderId = (await _shop.PlaceOrderAsync(OrderRequest.For(sku))).OrderId;

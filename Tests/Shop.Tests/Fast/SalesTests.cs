@@ -11,7 +11,7 @@ public sealed class SalesTests
     [InlineData("3 3", 100, "1 2")]
     [InlineData("4 2 2 4", 1010, "1 3")]
     [InlineData("4 2 1 3 1 3", 1111, "")]
-    public void Each_event_counts_once_in_any_order(string arrivals, long sold, string missing)
+    public void Sales_figures_count_each_event_once_in_any_order(string arrivals, long sold, string missing)
     {
         long[] quantities = [1, 10, 100, 1000];
         var sales = ProductSales.None(epoch: 0);

@@ -12,7 +12,7 @@ public sealed class StockTests(MemoryShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Count_includes_reserved_items_which_come_back_only_once()
+    public async Task Stock_count_includes_reserved_items_and_they_are_restocked_only_once()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var orderId = ShopSystem.NewOrderId();
@@ -26,7 +26,7 @@ public sealed class StockTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Product_is_restocked_at_the_first_attempt_while_it_sells()
+    public async Task Restocking_succeeds_on_the_first_attempt_during_concurrent_sales()
     {
         const int Buyers = 20;
         var sku = await _shop.NewProductAsync(stock: Buyers);
@@ -40,7 +40,7 @@ public sealed class StockTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Delivery_with_a_used_id_or_of_an_unknown_product_changes_nothing()
+    public async Task Restocking_with_a_duplicate_id_or_an_unknown_product_changes_nothing()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         await _shop.ChangeStockAsync($"{sku}/deliveries/4711", 100);

@@ -40,7 +40,7 @@ public sealed class StuckOrderTests(ManualMemoryShopFixture fixture) : IClassFix
     [Theory]
     [InlineData(false, "events:order-ended")]
     [InlineData(true, "events:order-paid")]
-    public async Task Reservation_ends_although_the_outcome_of_its_order_was_deleted(bool isPaid, string stream)
+    public async Task Reservation_ends_even_if_the_outcome_event_of_its_order_was_deleted(bool isPaid, string stream)
     {
         var orderId = await _shop.PlaceUnpaidAsync(OrderRequest.For(_sku));
         Assert.True(await _shop.TimeOutReservationAsync(orderId, _sku));

@@ -23,10 +23,10 @@ public sealed class UnavailabilityTests
 
     [Theory]
     [MemberData(nameof(TransientFailures))]
-    public void Transient_failure_is_explained_by_its_outcome(Exception failure, string expected)
+    public void Transient_failure_response_explains_whether_the_request_was_applied(Exception failure, string expected)
         => Assert.Contains(expected, ProblemDetailsDefaults.ExplainUnavailability(failure), StringComparison.Ordinal);
 
     [Fact]
-    public void Missing_permission_is_a_bug_and_not_an_outage()
+    public void Missing_permission_is_treated_as_a_bug_and_not_as_an_outage()
         => Assert.Null(ProblemDetailsDefaults.ExplainUnavailability(new TransactionRejectedException(s_forbidden)));
 }

@@ -6,7 +6,7 @@ public sealed class ContentionTests(ShopFixture fixture) : ContentionTestBase(fi
     public Task Fifty_simultaneous_buyers_get_exactly_the_items_in_stock() => AssertSoldOnceAsync(buyers: 50, stock: 5);
 
     [Fact]
-    public async Task Orders_of_two_products_in_opposite_order_neither_block_each_other_nor_turn_everybody_away()
+    public async Task Orders_that_list_two_products_in_opposite_order_do_not_deadlock_or_starve()
     {
         const int Stock = 2;
         for (var round = 0; round < 3; round++)
@@ -26,7 +26,7 @@ public sealed class ContentionTests(ShopFixture fixture) : ContentionTestBase(fi
     }
 
     [Fact]
-    public async Task Refused_baskets_make_no_other_buyer_see_out_of_stock()
+    public async Task Rejected_baskets_cause_no_false_out_of_stock_errors()
     {
         // 5 orders for both products and 15 orders for a console need exactly the 20 consoles.
         var (console, game) = (await _shop.NewProductAsync(stock: 20), await _shop.NewProductAsync(stock: 5));
@@ -38,7 +38,7 @@ public sealed class ContentionTests(ShopFixture fixture) : ContentionTestBase(fi
     }
 
     [Fact]
-    public async Task Stock_is_conserved_when_single_and_double_orders_of_various_quantities_compete()
+    public async Task Stock_is_conserved_when_orders_for_one_and_for_two_products_compete()
     {
         const int Stock = 30;
         var first = await _shop.NewProductAsync(Stock);

@@ -9,7 +9,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task A_mail_whose_worker_was_killed_in_the_middle_of_it_is_sent_once_by_another()
+    public async Task Email_is_sent_once_by_another_worker_when_the_first_is_killed_while_sending()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         using var smtp = new SilentSmtpServer();
@@ -33,7 +33,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     }
 
     [Fact]
-    public async Task Orders_acknowledged_before_the_order_service_was_killed_are_confirmed_and_the_others_can_be_repeated()
+    public async Task Acknowledged_orders_survive_an_order_service_crash_and_others_can_be_retried()
     {
         const int Count = 20;
         var sku = await _shop.NewProductAsync(Count);
@@ -72,7 +72,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     }
 
     [Fact]
-    public async Task Inventory_that_is_killed_between_two_leases_reserves_nothing()
+    public async Task Inventory_service_reserves_nothing_when_killed_between_two_leases()
     {
         var sku = ShopSystem.NewSku();
         var (first, second) = ($"{sku}-a", $"{sku}-b");
@@ -98,7 +98,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     }
 
     [Fact]
-    public async Task While_no_worker_runs_orders_are_accepted_and_their_mails_come_later_each_once()
+    public async Task Orders_are_accepted_while_workers_are_down_and_each_is_emailed_once_later()
     {
         const int Count = 20;
         var sku = await _shop.NewProductAsync(Count);

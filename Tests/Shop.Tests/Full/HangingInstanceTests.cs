@@ -46,7 +46,7 @@ public sealed class HangingInstanceTests
     }
 
     [Fact]
-    public async Task Request_succeeds_although_an_instance_does_not_accept_connections()
+    public async Task Request_succeeds_even_if_an_instance_does_not_accept_connections()
     {
         using var full = new Socket(SocketType.Stream, ProtocolType.Tcp);
         full.Bind(new IPEndPoint(IPAddress.Loopback, 0));

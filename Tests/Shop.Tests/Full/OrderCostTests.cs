@@ -21,7 +21,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Request_takes_eight_round_trips_and_waits_three_times_for_the_replica()
+    public async Task Order_request_takes_eight_round_trips_and_three_replica_waits()
     {
         var sku = await _shop.NewProductAsync(stock: 100);
         await PlaceManyAsync(sku, 1);
@@ -50,7 +50,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     }
 
     [Fact]
-    public async Task Order_causes_a_limited_number_of_commands_under_load()
+    public async Task Order_uses_a_bounded_number_of_commands_under_load()
     {
         const int Count = 400;
         var skus = await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => _shop.NewProductAsync(stock: 1000)));
@@ -68,7 +68,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     }
 
     [Fact]
-    public async Task Paid_order_keeps_2000_bytes_after_an_hour_and_900_for_good()
+    public async Task Paid_order_uses_2000_bytes_after_an_hour_and_900_bytes_permanently()
     {
         const int Count = 200;
         var sku = await _shop.NewProductAsync(stock: 1000);
@@ -85,7 +85,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
     }
 
     [Fact]
-    public async Task Invalid_and_refused_requests_leave_nothing_for_more_than_two_minutes()
+    public async Task Invalid_and_rejected_requests_leave_no_keys_after_two_minutes()
     {
         var soldOut = await _shop.NewProductAsync(stock: 0);
         await SendRefusedAsync();

@@ -9,7 +9,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task An_order_is_accepted_confirmed_mailed_and_counted()
+    public async Task Order_is_accepted_confirmed_emailed_and_counted()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 49.90m);
 
@@ -36,7 +36,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     }
 
     [Fact]
-    public async Task The_events_of_an_order_can_be_read_in_Redis_and_give_the_mail_its_Message_ID()
+    public async Task Order_events_are_readable_in_Redis_and_determine_the_email_Message_ID()
     {
         var sku = await _shop.NewProductAsync(stock: 1, price: 12.5m);
         var answer = await _shop.PlaceOrderAsync(OrderRequest.For(sku, userId: "user 7", email: "reader@example.org"));
@@ -54,7 +54,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     }
 
     [Fact]
-    public async Task A_second_instance_of_each_service_shares_the_work()
+    public async Task Second_instance_of_each_service_shares_the_work()
     {
         const int Count = 6;
         var sku = await _shop.NewProductAsync(Count);
@@ -76,7 +76,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     }
 
     [Fact]
-    public async Task Paused_attempt_places_no_order_after_its_repetition_was_refused()
+    public async Task Stalled_request_places_no_order_after_its_retry_was_rejected()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
@@ -99,7 +99,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     }
 
     [Fact]
-    public async Task Repeated_key_does_not_restore_a_deleted_order()
+    public async Task Reused_idempotency_key_does_not_restore_a_deleted_order()
     {
         var sku = await _shop.NewProductAsync(stock: 2);
         var (request, key) = (OrderRequest.For(sku, userId: sku), Guid.NewGuid().ToString());
@@ -116,7 +116,7 @@ public sealed class OrdersInRedisTests(ShopFixture fixture) : IClassFixture<Shop
     }
 
     [Fact]
-    public async Task Durability_of_a_region_is_refused_without_a_standby()
+    public async Task Region_durability_is_rejected_without_a_standby()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders") { Content = JsonContent.Create(OrderRequest.For(sku)) };

@@ -10,7 +10,7 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Payments_are_settled_once_although_their_service_is_killed_in_the_middle()
+    public async Task Payments_are_settled_once_even_if_their_service_is_killed_while_processing()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         string[] orderIds = [await _shop.PlaceUnpaidAsync(OrderRequest.For(sku)), await _shop.PlaceUnpaidAsync(OrderRequest.For(sku))];

@@ -31,7 +31,7 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Customer_over_the_limit_gets_429_on_all_instances_and_others_are_not_affected()
+    public async Task Customer_over_the_limit_gets_429_on_all_instances_without_affecting_others()
     {
         var sku = await _shop.NewProductAsync(stock: 10);
         var other = await _shop.StartAnotherAsync(ShopSystem.OrdersApi);
@@ -54,7 +54,7 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
     }
 
     [Fact]
-    public async Task Strangers_who_name_a_customer_do_not_use_up_the_limit_of_that_customer()
+    public async Task Anonymous_callers_cannot_use_up_the_rate_limit_of_a_customer()
     {
         await using var issuer = await TokenIssuer.StartAsync();
         await using var orders = await _shop.StartAnotherAsync(ShopSystem.OrdersApi,
@@ -73,7 +73,7 @@ public sealed class RateLimitTests(LimitedShopFixture fixture) : IClassFixture<L
     }
 
     [Fact]
-    public async Task Stranger_who_never_pays_holds_only_a_share_of_the_stock()
+    public async Task Anonymous_caller_who_never_pays_can_reserve_only_part_of_the_stock()
     {
         var sku = await _shop.NewProductAsync(stock: 60);
 

@@ -18,7 +18,7 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
     public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
-    public async Task After_the_primary_was_killed_acknowledged_orders_are_still_there_and_new_ones_are_accepted()
+    public async Task Shop_keeps_acknowledged_orders_and_accepts_new_ones_after_the_primary_dies()
     {
         var sku = await _shop.NewProductAsync(stock: 100);
         var before = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => _shop.PlaceOrderAsync(OrderRequest.For(sku))));
@@ -44,7 +44,7 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
     }
 
     [Fact]
-    public async Task Primary_without_replicas_does_not_refuse_an_order_that_has_a_key()
+    public async Task Order_gets_503_instead_of_a_final_rejection_while_replicas_are_frozen()
     {
         var sku = await _shop.NewProductAsync(stock: 0);
         var key = Guid.NewGuid().ToString();
@@ -67,7 +67,7 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
     }
 
     [Fact]
-    public async Task Order_without_a_replica_is_answered_503_and_placed_once_after_a_retry()
+    public async Task Order_without_a_replica_gets_503_and_is_placed_once_after_a_retry()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var key = Guid.NewGuid().ToString();

@@ -9,7 +9,7 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task While_Redis_is_away_services_say_so_and_when_it_is_back_they_go_on_by_themselves()
+    public async Task Services_report_a_Redis_outage_and_recover_automatically()
     {
         var sku = await _shop.NewProductAsync(stock: 10);
         var before = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
@@ -48,7 +48,7 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
     }
 
     [Fact]
-    public async Task Without_memory_in_Redis_new_orders_get_503_reads_go_on_and_accepted_orders_stay()
+    public async Task New_orders_get_503_but_reads_still_work_when_Redis_is_out_of_memory()
     {
         var sku = await _shop.NewProductAsync(stock: 10);
         var before = await _shop.PlaceOrderAsync(OrderRequest.For(sku));
@@ -92,7 +92,7 @@ public sealed class RedisOutageTests(SingleServerShopFixture fixture) : IClassFi
     }
 
     [Fact]
-    public async Task Mail_is_sent_once_although_Redis_is_full()
+    public async Task Email_is_sent_once_even_when_Redis_is_out_of_memory()
     {
         var orderId = (await _shop.PlaceOrderAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)))).OrderId;
         await _shop.WaitUntilSettledAsync();

@@ -15,7 +15,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
 
     [Theory]
     [MemberData(nameof(Users))]
-    public async Task A_service_has_hardly_any_of_the_dangerous_commands(string user)
+    public async Task Service_users_are_denied_almost_all_dangerous_commands(string user)
     {
         var allowed = new List<string>();
         var dangerous = ((object?[])(await AskAsync("ACL", "CAT", "dangerous"))!).Concat((object?[])(await AskAsync("ACL", "CAT", "admin"))!)
@@ -60,7 +60,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     [InlineData("SET redis:region us")]
     [InlineData("SET redis:switchover 1")]
     [InlineData("GET somebody:else")]
-    public async Task What_belongs_to_one_service_is_refused_to_the_others(string command, params string[] allowed)
+    public async Task Service_cannot_access_the_keys_of_another_service(string command, params string[] allowed)
     {
         foreach (var user in ShopService.All.Select(service => service.User))
         {
@@ -69,7 +69,7 @@ public sealed class RedisUserTests(RedisUserTests.Servers servers) : IClassFixtu
     }
 
     [Fact]
-    public async Task A_script_may_do_no_more_than_the_service_that_sends_it()
+    public async Task Script_has_only_the_permissions_of_the_service_that_runs_it()
     {
         const string Script = "return redis.call('ZADD', KEYS[1], 1, 'a')";
         async Task<int> RunAsync(string user)

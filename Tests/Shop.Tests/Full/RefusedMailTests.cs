@@ -19,7 +19,7 @@ public sealed class RefusedMailTests : IAsyncLifetime
     public async Task DisposeAsync() => await _shop.DisposeAsync();
 
     [Fact]
-    public async Task Mail_to_an_unknown_mailbox_is_given_up_at_once()
+    public async Task Email_to_an_unknown_mailbox_is_not_retried()
     {
         await using var smtp = new RefusingSmtpServer("550 5.1.1 No such mailbox");
         await using var worker = await StartWorkerAsync(smtp);
@@ -39,7 +39,7 @@ public sealed class RefusedMailTests : IAsyncLifetime
     [InlineData("554 5.7.1 Relay access denied")]
     [InlineData("550 5.1.8 Sender address rejected: domain not found")]
     [InlineData("550 relay not permitted")]
-    public async Task Mail_is_sent_again_after_a_refusal_that_does_not_concern_the_recipient(string reply)
+    public async Task Email_is_retried_after_a_rejection_that_is_unrelated_to_the_recipient(string reply)
     {
         await using var smtp = new RefusingSmtpServer(reply);
         await using var worker = await StartWorkerAsync(smtp);

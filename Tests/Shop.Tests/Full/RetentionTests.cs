@@ -17,7 +17,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Unpaid_order_is_deleted_after_a_day_a_paid_one_after_400_and_an_open_one_never()
+    public async Task Unpaid_orders_are_kept_for_a_day_paid_ones_for_400_days_and_open_ones_forever()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var request = OrderRequest.For(sku, userId: sku);
@@ -64,7 +64,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task Recurring_job_deletes_old_orders_although_Redis_is_full()
+    public async Task Recurring_job_deletes_old_orders_even_when_Redis_is_out_of_memory()
     {
         var orderId = await PlaceAsync(OrderRequest.For(await _shop.NewProductAsync(stock: 1)), isPaid: false);
         await _shop.WaitUntilSettledAsync();
@@ -93,7 +93,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task Operator_deletes_a_settled_order_but_not_one_under_way()
+    public async Task Operator_can_delete_a_settled_order_but_not_an_open_one()
     {
         var sku = await _shop.NewProductAsync(stock: 2);
         var request = OrderRequest.For(sku, userId: sku);
@@ -109,7 +109,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task Mail_address_of_a_deleted_order_is_nowhere_in_Redis()
+    public async Task Deleting_an_order_removes_its_email_address_from_Redis()
     {
         var sku = await _shop.NewProductAsync(stock: 3);
         var request = OrderRequest.For(sku, email: "erase@example.org");
@@ -169,7 +169,7 @@ public sealed class RetentionTests(ManualShopFixture fixture, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task Service_does_not_start_if_it_would_forget_orders_that_clients_may_still_repeat()
+    public async Task Startup_fails_if_order_retention_is_shorter_than_the_idempotency_period()
     {
         var error = await Assert.ThrowsAsync<OptionsValidationException>(
             () => _shop.StartAnotherAsync(ShopSystem.OrdersApi, KeyValuePair.Create("Orders__RetentionPeriod", (string?)"12:00:00")));

@@ -9,7 +9,7 @@ namespace AspireRedis.Shop.Tests.Full;
 public sealed class SalesRebuildTests
 {
     [Fact]
-    public async Task Rebuild_during_a_sale_ends_with_the_live_figures()
+    public async Task Sales_figures_rebuilt_during_a_sale_match_the_live_figures()
     {
         await using var shop = await ShopSystem.StartAsync(new() { Replicas = 0, Sentinels = 0 },
             PartitionedShopCases.Setting, new("Consumer__BatchDelay", "00:00:00"));

@@ -78,7 +78,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
         => Assert.Equal(HttpStatusCode.GatewayTimeout, await GetAsync("/endless", null));
 
     [Fact]
-    public async Task Live_stream_gets_heartbeats_and_one_beyond_the_limit_gets_503()
+    public async Task Live_stream_gets_heartbeats_and_a_stream_over_the_limit_gets_503()
     {
         using var client = _app.GetTestClient();
         using (var first = await client.GetAsync("/live", HttpCompletionOption.ResponseHeadersRead))
@@ -170,7 +170,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
 public sealed class StandbyAnswerTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Standby_refuses_changes_with_503_and_the_active_region_and_serves_reads()
+    public async Task Standby_serves_reads_and_rejects_writes_with_a_503_naming_the_active_region()
     {
         await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
         // The active region's agent writes this key, and replication copies it to the standby.

@@ -81,7 +81,7 @@ public sealed class TracedShop : IAsyncLifetime
 public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
 {
     [Fact]
-    public async Task One_trace_leads_from_the_request_to_the_mail_without_a_gap()
+    public async Task One_unbroken_trace_leads_from_the_request_to_the_email()
     {
         await shop.Http.PutProductAsync("traced", stock: 1, inventory: new Uri(shop.Inventory));
         var (trace, spans) = shop.NewTrace();
@@ -136,7 +136,7 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
     [Theory]
     [InlineData("/health", HttpStatusCode.OK)]
     [InlineData("/alive", HttpStatusCode.OK)]
-    public async Task A_probe_leaves_no_trace(string path, HttpStatusCode expected)
+    public async Task Health_probe_is_not_traced(string path, HttpStatusCode expected)
     {
         foreach (var url in new[] { shop.Inventory, shop.Orders, shop.Notifications })
         {
@@ -148,7 +148,7 @@ public sealed class TracingTests(TracedShop shop) : IClassFixture<TracedShop>
     [InlineData("/")]
     [InlineData("/page.js")]
     [InlineData("/icon.svg")]
-    public async Task Static_file_leaves_no_trace(string path)
+    public async Task Static_file_request_is_not_traced(string path)
         => Assert.Empty(await TraceOfAsync(new HttpRequestMessage(HttpMethod.Get, shop.Orders + path), HttpStatusCode.OK));
 
     [Fact]

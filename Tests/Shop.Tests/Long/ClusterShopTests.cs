@@ -17,7 +17,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : IClassFixture
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Every_node_is_restarted_in_turn_and_slots_move_under_orders_of_which_none_fails()
+    public async Task No_order_fails_during_rolling_node_restarts_and_slot_migration()
     {
         await _shop.Cluster.WaitUntilCompleteAsync();
         var sku = await _shop.NewProductAsync(stock: 100_000);
@@ -45,7 +45,7 @@ public sealed class ClusterShopTests(ClusterShopFixture fixture) : IClassFixture
     }
 
     [Fact]
-    public async Task What_was_acknowledged_survives_the_kill_of_a_primary_and_orders_go_on()
+    public async Task Acknowledged_orders_survive_a_killed_primary_and_ordering_continues()
     {
         await _shop.Cluster.WaitUntilCompleteAsync();
         var sku = await _shop.NewProductAsync(stock: 100_000);

@@ -8,7 +8,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     private readonly ShopSystem _shop = fixture.Shop;
 
     [Fact]
-    public async Task Reservations_of_a_killed_inventory_are_finished_by_repeating_the_order()
+    public async Task Retrying_an_order_completes_reservations_interrupted_by_an_inventory_crash()
     {
         const int Count = 20;
         var first = await _shop.NewProductAsync(Count);

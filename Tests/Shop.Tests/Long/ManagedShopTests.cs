@@ -11,7 +11,7 @@ public sealed class ManagedShopTests
     [InlineData("elasticache")]
     [InlineData("elasticache-cluster")]
     [InlineData("amr-oss")]
-    public async Task Three_of_fifty_buyers_get_a_sofa_and_an_email(string profile)
+    public async Task Shop_on_managed_Redis_sells_three_items_to_fifty_buyers_and_emails_the_winners(string profile)
     {
         await using var shop = await ShopSystem.StartManagedAsync(profile);
         var sku = await shop.NewProductAsync(stock: 3);

@@ -41,7 +41,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Batch_contains_no_handled_or_repeated_event_id()
+    public async Task Batch_excludes_duplicate_and_already_handled_events()
     {
         await StartBankAsync();
         await HandleTogetherAsync("a1 a2");
@@ -55,7 +55,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Marks_of_a_batch_expire_after_the_window()
+    public async Task Deduplication_markers_of_a_batch_expire_after_the_window()
     {
         await StartBankAsync();
         await HandleTogetherAsync("a1 a2");
@@ -69,7 +69,7 @@ public abstract class BatchCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Failed_batch_is_retried_singly_in_order_and_only_those_failures_count(bool ignoresFailure)
+    public async Task Failed_batch_is_retried_event_by_event_and_only_those_failures_count(bool ignoresFailure)
     {
         _handle = async batch =>
         {
@@ -93,7 +93,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Event_that_waits_for_its_retry_holds_up_only_its_own_key()
+    public async Task Event_that_waits_for_a_retry_blocks_only_its_own_key()
     {
         _handle = batch => batch.Events[0].Context.EventId == "a1"
             ? throw new RetryLaterException(TimeSpan.FromDays(1))
@@ -164,7 +164,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Commit_in_another_partition_is_refused_with_the_remedy()
+    public async Task Batch_commit_in_another_partition_throws_an_error_that_explains_the_fix()
     {
         await StartBankAsync(group => group.MaxDeliveries = 1, accounts: new Partitions("accounts", 1));
 
@@ -176,7 +176,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Writes_other_than_the_commit_of_the_batch_are_refused()
+    public async Task Writes_other_than_the_commit_of_the_batch_are_rejected()
     {
         List<Exception?> refusals = [];
         _handle = async batch =>

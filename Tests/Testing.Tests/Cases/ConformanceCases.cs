@@ -75,7 +75,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Host_with_other_partitions_is_refused()
+    public async Task Host_with_a_different_partition_count_is_rejected()
     {
         await StartAsync();
         await CreditAsync();
@@ -117,7 +117,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Postponed_deliveries_and_outages_do_not_count()
+    public async Task Postponed_deliveries_and_outages_do_not_count_as_failed_attempts()
     {
         OnEvent = (_, context, _) => Deliveries.Count switch
         {
@@ -137,7 +137,7 @@ public abstract class ConformanceCases : TestHosts
     [InlineData(false, false, 2, 1, "failed in 2 deliveries, the last time with IOException: Jam")]
     [InlineData(true, false, 1, 1, "Never")]
     [InlineData(true, true, 1, 2, "Never; the give-up handler failed too, with IOException: Jam")]
-    public async Task Failed_event_is_given_up_and_becomes_a_dead_letter(
+    public async Task Event_becomes_a_dead_letter_after_its_last_failed_attempt(
         bool isPermanent, bool giveUpFails, int deliveries, int giveUps, string reason)
     {
         OnEvent = (_, _, _) => throw (isPermanent ? new PermanentFailureException("Never") : new IOException("Jam"));
@@ -262,7 +262,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Lease_without_renewal_expires_and_fences_its_transaction()
+    public async Task Lease_without_renewal_expires_and_its_transaction_is_then_rejected()
     {
         await StartAsync();
         await using var renewed = await Leases.AcquireAsync("renewed");
@@ -312,7 +312,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Channel_passes_committed_messages_in_order_despite_a_failure()
+    public async Task Channel_delivers_committed_messages_in_order_despite_a_handler_failure()
     {
         await StartAsync();
         await StartAsync(redis => redis.AddChannelHandler<Audited, Handler>());
@@ -342,7 +342,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Rate_limit_grants_all_its_permits_to_each_partition()
+    public async Task Each_partition_gets_the_full_rate_limit()
     {
         await StartAsync();
         await using var limiter = Get<IRateLimiters>().CreatePartitioned<string>(

@@ -31,7 +31,7 @@ public abstract class EvolutionCases : TestHosts
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task No_value_is_lost_or_invented_while_old_and_new_instances_write(int seed)
+    public async Task Old_and_new_versions_write_the_same_records_without_corrupting_values(int seed)
     {
         var random = new Random(seed);
         var oldRelease = GeneratedType.NewRelease();

@@ -13,7 +13,7 @@ public abstract class FairnessCases : TestHosts
     protected IConsumerGroups Groups => Get<IConsumerGroups>();
 
     [Fact]
-    public async Task Keys_are_served_in_turns()
+    public async Task Fairness_keys_are_served_round_robin()
     {
         await StartFairAsync(group => group.MaxConcurrency = 1);
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -33,7 +33,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Hanging_key_uses_only_its_share_of_all_instances()
+    public async Task Key_with_hanging_handlers_uses_only_its_share_of_concurrency_across_instances()
     {
         OnEvent = (credited, _, token) => credited.AccountId == "ann" ? Task.Delay(s_long, Get<TimeProvider>(), token) : Task.CompletedTask;
         await StartFairAsync(group => group.MaxKeyConcurrency = 3);
@@ -49,7 +49,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Failing_key_waits_in_Redis_and_does_not_reach_MaxPending()
+    public async Task Backlog_of_a_failing_key_stays_in_Redis_and_does_not_fill_MaxPending()
     {
         OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
         await StartFairAsync(group =>
@@ -69,7 +69,7 @@ public abstract class FairnessCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Ordering_key_holds_across_instances_retries_and_dead_letters(bool hasPartitions)
+    public async Task Order_within_a_key_is_kept_across_instances_retries_and_dead_letters(bool hasPartitions)
     {
         ConcurrentQueue<long> handled = [];
         OnEvent = async (credited, context, token) =>
@@ -109,7 +109,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Rate_applies_to_each_key_and_to_retries()
+    public async Task Rate_limit_applies_per_key_and_includes_retries()
     {
         OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
         for (var host = 0; host < 2; host++)
@@ -129,7 +129,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Retry_later_holds_back_a_key_until_it_is_resumed()
+    public async Task RetryLaterException_can_pause_a_key_until_it_is_resumed()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.FairnessKey) : Task.CompletedTask;
         await StartFairAsync(group => group.MaxKeyConcurrency = 1);
@@ -147,7 +147,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Retry_later_holds_back_a_group_until_it_is_resumed()
+    public async Task RetryLaterException_can_pause_a_group_until_it_is_resumed()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.Group) : Task.CompletedTask;
         var first = await StartHandlerAsync(group => group.MaxConcurrency = 1);
@@ -169,7 +169,7 @@ public abstract class FairnessCases : TestHosts
     [InlineData(0)]
     [InlineData(0.5)]
     [InlineData(-2000)]
-    public async Task Retry_later_accepts_a_time_that_has_passed(double milliseconds)
+    public async Task RetryLaterException_accepts_a_time_in_the_past(double milliseconds)
     {
         var delay = TimeSpan.FromMilliseconds(milliseconds);
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(delay) : Task.CompletedTask;
@@ -181,7 +181,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Holding_back_a_key_fails_without_a_fairness_key()
+    public async Task Pausing_a_key_fails_when_the_group_has_no_fairness_key()
     {
         OnEvent = (_, _, _) => throw new RetryLaterException(s_brief, RetryScope.FairnessKey);
         await StartHandlerAsync(group => group.MaxDeliveries = 1);
@@ -251,7 +251,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Events_from_before_the_fairness_key_keep_their_order()
+    public async Task Events_published_before_a_fairness_key_was_configured_keep_their_order()
     {
         await StartAsync();
         await PublishAsync("ann", 20);
@@ -264,7 +264,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Settings_and_keys_that_cannot_be_fair_are_refused()
+    public async Task Invalid_fairness_settings_and_keys_are_rejected()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartHandlerAsync(group => group.MaxKeyRate = 5));
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis

@@ -24,7 +24,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Fixed_handler_commits_after_an_earlier_version_recorded_a_failure(bool isElsewhere)
+    public async Task Fixed_handler_can_commit_an_event_that_failed_in_the_previous_version(bool isElsewhere)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -44,7 +44,7 @@ public abstract class FinalCommitCases : TestHosts
     [InlineData(false, "bob")]
     [InlineData(true, "ann/fees")]
     [InlineData(true, "bob")]
-    public async Task Named_write_is_not_repeated_by_a_version_that_uses_other_records(bool isElsewhere, string other)
+    public async Task OnceAsync_write_is_not_repeated_after_the_handler_changes_its_records(bool isElsewhere, string other)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -64,7 +64,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Concurrent_named_writes_each_happen_once_although_one_fails(bool isElsewhere)
+    public async Task Concurrent_named_writes_each_happen_once_even_if_one_fails(bool isElsewhere)
     {
         string[] accounts = ["ann", "bob", "cy", "dee"];
         OnEvent = (_, context, token) => Task.WhenAll(accounts.Select(id => context.OnceAsync(id,
@@ -80,7 +80,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Name_that_is_used_twice_in_one_delivery_throws(bool isElsewhere)
+    public async Task Using_a_write_name_twice_in_one_delivery_throws(bool isElsewhere)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -120,7 +120,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Named_write_during_the_final_commit_fails_that_commit()
+    public async Task Starting_a_OnceAsync_write_during_the_final_commit_fails_that_commit()
     {
         OnEvent = (_, context, token) =>
         {
@@ -140,7 +140,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Delivery_waits_for_a_write_that_its_handler_has_abandoned(bool isFinal)
+    public async Task Delivery_waits_for_a_write_that_its_handler_did_not_await(bool isFinal)
     {
         OnEvent = (credited, context, token) =>
         {
@@ -173,7 +173,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Task_that_outlives_its_handler_may_make_only_repeatable_writes()
+    public async Task Task_that_outlives_its_handler_may_make_only_writes_declared_as_repeatable()
     {
         var gate = new TaskCompletionSource();
         var background = Task.CompletedTask;
@@ -199,7 +199,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Function_that_cannot_be_awaited_is_refused()
+    public async Task Transaction_function_that_cannot_be_awaited_is_rejected()
     {
         await StartAsync();
         Action<IRedisTransaction> asyncVoid = async tx => await CreditAsync(tx);
@@ -215,7 +215,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Events_of_two_types_with_one_id_are_no_duplicates()
+    public async Task Events_of_different_types_with_the_same_id_are_not_duplicates()
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.Stream = Stream)
             .ConfigureEvent<Audited>(events => events.Stream = Stream)
@@ -230,7 +230,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Commit_without_changes_still_stops_a_duplicate_within_the_window(bool isElsewhere)
+    public async Task Empty_commit_still_suppresses_duplicates_within_the_window(bool isElsewhere)
     {
         OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(async tx =>
         {
@@ -258,7 +258,7 @@ public abstract class FinalCommitCases : TestHosts
     [InlineData("publish")]
     [InlineData("schedule")]
     [InlineData("send")]
-    public async Task Undeclared_write_throws_with_the_remedy_and_writes_nothing(string kind)
+    public async Task Undeclared_write_throws_a_helpful_error_and_writes_nothing(string kind)
     {
         OnEvent = (_, _, token) => kind switch
         {
@@ -277,7 +277,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Repeatable_writes_and_reads_happen_in_each_attempt()
+    public async Task Reads_and_writes_declared_as_repeatable_run_on_every_attempt()
     {
         OnEvent = async (_, _, token) =>
         {
@@ -319,7 +319,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Retry_may_commit_in_another_partition_and_still_stops_duplicates(bool usesOwnPartition)
+    public async Task Retry_may_commit_in_another_partition_and_still_suppresses_duplicates(bool usesOwnPartition)
     {
         OnEvent = async (_, context, token) => _results.Enqueue(await context.CommitAsync(async tx =>
         {
@@ -352,7 +352,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Function_that_uses_another_partition_in_each_run_throws()
+    public async Task Transaction_that_changes_its_partition_on_every_attempt_throws()
     {
         var runs = 0;
         OnEvent = (_, context, token) => context.CommitAsync(tx => CreditAsync(tx, $"account-{++runs}"), token);
@@ -366,7 +366,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Dead_letter_keeps_its_marks_until_its_event_is_handled(bool isElsewhere)
+    public async Task Dead_letter_keeps_its_deduplication_markers_until_its_event_is_handled(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartBankAsync(isElsewhere);
@@ -389,7 +389,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Marks_of_a_deleted_dead_letter_expire_unless_its_event_returns(bool isElsewhere)
+    public async Task Deduplication_markers_of_a_deleted_dead_letter_expire_unless_it_is_redelivered(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartBankAsync(isElsewhere);
@@ -413,7 +413,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Deleted_group_leaves_no_marks_and_starts_afresh(bool isElsewhere)
+    public async Task Deleted_group_leaves_no_deduplication_markers_and_starts_afresh(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartAsync(redis => Configure(redis, isElsewhere));
@@ -434,7 +434,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Give_up_handler_commits_once_and_leaves_the_event_unhandled(bool isElsewhere)
+    public async Task Give_up_handler_commits_once_and_does_not_mark_the_event_as_handled(bool isElsewhere)
     {
         OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
         _giveUp = async context => _results.Enqueue(await context.CommitAsync(tx => CreditAsync(tx, "refunds")));
@@ -452,7 +452,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Group_does_not_give_up_on_an_event_that_was_committed(bool isElsewhere)
+    public async Task Committed_event_never_becomes_a_dead_letter(bool isElsewhere)
     {
         OnEvent = (_, context, _) => CreditAsync(context);
         _giveUp = context => context.OnceAsync("refund", tx => CreditAsync(tx, "refunds"));
@@ -480,7 +480,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Named_write_of_a_job_happens_once_for_each_occurrence(bool isElsewhere)
+    public async Task OnceAsync_write_in_a_job_happens_once_for_each_scheduled_run(bool isElsewhere)
     {
         _job = async context =>
         {

@@ -6,7 +6,7 @@ namespace AspireRedis.Testing.Tests.Cases;
 public abstract class HistoryCases : TestHosts
 {
     [Fact]
-    public async Task Appended_events_make_the_record_and_its_history_and_are_published()
+    public async Task Appending_events_updates_the_record_and_its_history_and_publishes_them()
     {
         await StartAsync(redis => Declare(redis).AddHandler<Credited, Handler>("bank"));
 
@@ -54,7 +54,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_folds_the_history_again_after_a_fix()
+    public async Task Rewrite_rebuilds_a_record_from_its_history_after_a_fix()
     {
         await StartAsync(redis => Declare(redis, sign: -1));
         await AppendAsync(10);
@@ -88,7 +88,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task Erasure_deletes_handled_events_and_counts_the_others()
+    public async Task Erasure_deletes_handled_events_and_counts_the_unhandled_ones()
     {
         OnEvent = (message, _, _) => message.Amount < 0 ? throw new PermanentFailureException("negative") : Task.CompletedTask;
         await StartHandlerAsync();

@@ -33,7 +33,7 @@ public abstract class IndexCases : TestHosts
     [Theory]
     [InlineData(":by-owner/")]
     [InlineData(":=code/")]
-    public async Task Comparison_with_the_model_finds_a_lost_removal(string key)
+    public async Task Model_comparison_detects_an_index_entry_that_was_not_removed(string key)
     {
         await StartAsync(redis => ForgetfulStorage.Install(redis.Record<Hold>(Declare).Services, key));
 
@@ -41,7 +41,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Expired_record_leaves_its_lists_and_frees_its_unique_value_at_once()
+    public async Task Expired_record_leaves_its_indexes_and_frees_its_unique_value_at_once()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("A1", new Hold("ann", "x", 1), TimeSpan.FromMilliseconds(50)));
@@ -68,7 +68,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Listing_inside_a_transaction_is_refused()
+    public async Task Listing_inside_a_transaction_is_rejected()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
 
@@ -76,7 +76,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Query_that_does_not_fit_the_declaration_is_refused()
+    public async Task Query_that_does_not_match_the_index_declaration_is_rejected()
     {
         await StartAsync(redis => redis.Record<Hold>(record => Declare(record.Index("by-phase", hold => hold.Phase))));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1, Phase.Closed)));
@@ -90,7 +90,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Unique_value_in_several_partitions_must_be_declared_per_partition_key()
+    public async Task Unique_index_on_a_partitioned_record_must_be_scoped_to_the_partition_key()
     {
         await StartAsync(redis => redis.Partition("tenants", 2).Record<Hold>(record => record.UniquePerPartitionKey("code", h => h.Code)));
         foreach (var tenant in new[] { "a", "b", "c" })
@@ -108,7 +108,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Later_index_refuses_queries_until_built_and_then_refuses_old_writers()
+    public async Task New_index_rejects_queries_until_it_is_built_and_then_rejects_old_writers()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
@@ -131,7 +131,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_without_an_index_removes_it()
+    public async Task Rewrite_removes_an_index_that_is_no_longer_declared()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));

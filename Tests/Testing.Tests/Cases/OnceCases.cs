@@ -37,10 +37,10 @@ public abstract class OnceCases : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Each_write_of_a_generated_handler_happens_once_or_throws() => AssertNone(await RunEventsAsync());
+    public async Task Each_write_of_a_randomly_generated_handler_happens_once_or_throws() => AssertNone(await RunEventsAsync());
 
     [Fact]
-    public async Task Each_write_of_a_generated_endpoint_happens_once_or_throws() => AssertNone(await RunRequestsAsync());
+    public async Task Each_write_of_a_randomly_generated_endpoint_happens_once_or_throws() => AssertNone(await RunRequestsAsync());
 
     protected abstract void Connect(WebApplicationBuilder builder);
 

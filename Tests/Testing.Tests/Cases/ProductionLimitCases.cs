@@ -21,7 +21,7 @@ public abstract class ProductionLimitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Key_does_not_order_two_instances_without_several_partitions(bool hasOnePartition)
+    public async Task Events_of_a_key_are_not_ordered_across_instances_without_partitions(bool hasOnePartition)
     {
         FailFirstEvent();
         for (var host = 0; host < 2; host++)
@@ -40,7 +40,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Ordering_key_does_not_order_two_partitions()
+    public async Task Ordering_key_does_not_order_events_across_partitions()
     {
         FailFirstEvent();
         await StartStuckAsync(events =>
@@ -56,7 +56,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Partition_orders_two_instances_despite_a_retry()
+    public async Task Partition_keeps_events_in_order_across_two_instances_despite_a_retry()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new IOException() : Task.CompletedTask;
         for (var host = 0; host < 2; host++)
@@ -71,7 +71,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Failing_key_stops_all_keys_at_MaxPending()
+    public async Task Failing_key_blocks_all_keys_when_MaxPending_is_reached()
     {
         FailFirstEvent();
         await StartStuckAsync(events => events.OrderingKey = credited => credited.AccountId, group =>
@@ -87,7 +87,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Large_events_behind_a_failing_key_stop_no_other_key_and_keep_their_order()
+    public async Task Large_events_behind_a_failing_key_keep_their_order_and_block_no_other_key()
     {
         var large = new string('x', 200_000);
         FailFirstEvent();
@@ -105,7 +105,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Restart_ends_the_delay_that_a_handler_has_asked_for()
+    public async Task Restart_cancels_a_retry_delay_requested_by_a_handler()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long) : Task.CompletedTask;
         await StartAsync();
@@ -120,7 +120,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Newer_version_waits_and_later_events_overtake_it()
+    public async Task Event_with_a_newer_schema_version_waits_while_later_events_are_handled()
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = _ => "all")
             .AddHandler<Credited, Handler>("bank"));
@@ -134,7 +134,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Other_type_in_a_stream_that_is_not_shared_becomes_a_dead_letter()
+    public async Task Event_of_another_type_in_an_unshared_stream_becomes_a_dead_letter()
     {
         await StartHandlerAsync();
         var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
@@ -146,7 +146,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Shared_stream_keeps_an_event_while_its_only_handler_restarts()
+    public async Task Shared_stream_keeps_an_event_while_its_only_handler_is_restarting()
     {
         var old = await StartAsync(redis => Share(redis));
         await (await StartAsync(redis => Share(redis).AddHandler<Audited, Auditor>("bank"))).StopAsync();
@@ -196,7 +196,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Host_without_the_partitions_of_a_stream_cannot_inspect_it()
+    public async Task Host_cannot_inspect_a_stream_without_its_partition_configuration()
     {
         await StartAsync();
         await StartAsync(redis => redis.ConfigureEvent<Credited>(Partition).AddHandler<Credited, Handler>("bank"));
@@ -206,7 +206,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Group_that_was_deleted_continues_in_a_later_epoch()
+    public async Task Deleted_group_is_recreated_with_a_later_epoch()
     {
         await StartAsync();
         await PublishAsync(new Credited("ann"));
@@ -220,7 +220,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Fencing_token_does_not_fit_into_32_bits()
+    public async Task Fencing_token_exceeds_32_bits()
     {
         await StartAsync();
 
@@ -230,7 +230,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Lease_of_a_disposed_host_expires()
+    public async Task Lease_expires_after_its_host_is_disposed()
     {
         await StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(null);
@@ -264,7 +264,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Id_with_half_a_surrogate_pair_is_refused()
+    public async Task Id_with_an_unpaired_surrogate_is_rejected()
     {
         await StartAsync();
 
@@ -297,7 +297,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Slow_subscriber_gets_a_gap_instead_of_a_burst()
+    public async Task Slow_subscriber_is_notified_of_a_gap_when_a_burst_overflows_its_buffer()
     {
         await StartAsync(redis => redis.ConfigureChannel<Audited>(channel => channel.Capacity = 2));
         var subscriber = new SlowSubscriber(Get<TimeProvider>());

@@ -25,7 +25,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_instance_keeps_new_properties_of_list_items_or_writes_nothing()
+    public async Task Old_instance_preserves_unknown_properties_of_list_items_or_writes_nothing()
     {
         var old = await StoreAsync<Basket<Account>>();
         var current = await StoreAsync<Basket<Freezable>>();
@@ -38,7 +38,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Set_whose_order_differs_from_the_stored_one_is_readable()
+    public async Task Set_property_is_readable_regardless_of_its_stored_order()
     {
         var old = await StoreAsync<Basket<int>>();
         await old.WriteAsync(tx => tx.Set("a", new Basket<int>([3, 1, 2])));
@@ -48,7 +48,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Renamed_property_is_refused_without_an_upcast_even_if_it_has_a_default()
+    public async Task Renamed_property_is_rejected_without_an_upcast_even_if_it_has_a_default()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
@@ -62,7 +62,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Upcast_reads_an_old_record_and_old_code_never_overwrites_the_new_one()
+    public async Task Old_record_is_upcast_on_read_and_old_code_cannot_overwrite_the_new_version()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
@@ -76,7 +76,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_in_the_background_makes_the_upcast_needless_and_keeps_the_expiry()
+    public async Task Background_rewrite_upgrades_old_records_and_keeps_their_expiry()
     {
         var old = await StoreAsync();
         var ids = Enumerable.Range(0, 250).Select(i => $"{i}").ToList();
@@ -129,7 +129,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Type_that_would_lose_data_is_refused_with_the_name_of_the_property()
+    public async Task Type_that_would_lose_data_is_rejected_with_the_name_of_the_property()
     {
         await StartAsync();
 
@@ -169,7 +169,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Base_class_that_does_not_list_its_derived_types_is_refused()
+    public async Task Base_class_that_does_not_list_its_derived_types_is_rejected()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis.AddHandler<Shape, Collector<Shape>>("g")));
         await StartAsync();
@@ -179,7 +179,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Two_classes_share_a_name_only_if_it_is_declared()
+    public async Task Two_classes_may_share_a_stored_type_name_only_if_it_is_declared_explicitly()
     {
         var billing = await StoreAsync();
         var shipping = await StoreAsync();

@@ -64,7 +64,7 @@ public sealed partial class ExceptionFamilyTests : TestHosts
     [InlineData("forbidden for a script", false)]
     [InlineData("busy lock", false)]
     [InlineData("another system", false)]
-    public async Task Only_outages_spare_the_attempts_of_events_and_jobs(string failure, bool isOutage)
+    public async Task Only_outage_exceptions_are_exempt_from_the_attempt_limit(string failure, bool isOutage)
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw s_failures[failure] : Task.CompletedTask;
         OnJob = _ => Occurrences.Count == 1 ? throw s_failures[failure] : Task.CompletedTask;

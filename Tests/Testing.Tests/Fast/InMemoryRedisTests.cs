@@ -31,7 +31,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Wait_covers_jobs_and_all_work_that_they_cause()
+    public async Task Waiting_for_idle_includes_jobs_and_all_work_that_they_trigger()
     {
         OnJob = token => Events.PublishAsync(new Credited("ann", 50), new() { IsRepeatable = true }, token);
         OnEvent = (credited, context, token) => credited.Amount > 1
@@ -46,7 +46,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Jump_of_the_clock_runs_only_the_latest_occurrence()
+    public async Task Clock_jump_runs_only_the_latest_job_occurrence()
     {
         await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *"));
 
@@ -72,7 +72,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Handler_that_returns_because_it_was_cancelled_has_not_handled_its_event()
+    public async Task Event_is_not_acknowledged_when_its_handler_returns_after_cancellation()
     {
         OnEvent = (_, _, token) => Task.WhenAny(Task.Delay(Timeout.Infinite, token));
         await StartHandlerAsync(group => (group.HandlerTimeout, group.MaxDeliveries) = (TimeSpan.FromMinutes(1), 1));
@@ -86,7 +86,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Clock_may_fire_its_timers_on_a_thread_that_reads_the_data()
+    public async Task Clock_can_fire_timers_on_a_thread_that_is_reading_the_store()
     {
         var clock = new JumpingClock();
         _clock = clock;
@@ -104,7 +104,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Duplicates_reach_the_handler_but_not_its_transaction()
+    public async Task Duplicate_events_reach_the_handler_but_do_not_commit_again()
     {
         OnEvent = (_, context, _) => CreditAsync(context);
         await StartHandlerAsync();
@@ -122,7 +122,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Function_runs_twice_and_commits_once()
+    public async Task Transaction_function_that_runs_twice_commits_once()
     {
         await StartAsync();
         Redis.RunTransactionsTwice = true;
@@ -134,7 +134,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Reply_is_lost_once_for_the_chosen_type_and_its_commit_stays()
+    public async Task Simulated_lost_reply_occurs_once_for_the_chosen_type_and_keeps_the_commit()
     {
         await StartAsync();
         Redis.LoseNextReply<Account>();
@@ -149,7 +149,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Lost_lease_goes_to_the_next_waiter_and_commits_nothing()
+    public async Task Lost_lease_goes_to_the_next_waiter_and_its_old_holder_cannot_commit()
     {
         await StartAsync();
         await using var lost = await Leases.AcquireAsync("audit:1");
@@ -189,7 +189,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Deployments_are_separate_and_healthy_and_refuse_scripts()
+    public async Task In_memory_deployments_are_isolated_and_healthy_and_reject_scripts()
     {
         var host = await StartAsync(redis => redis.Services.AddRedisCoordinationCore("other"));
 

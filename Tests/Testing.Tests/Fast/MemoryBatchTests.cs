@@ -8,7 +8,7 @@ public sealed class MemoryBatchTests : BatchCases
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
 
     [Fact]
-    public async Task Lost_reply_to_the_commit_of_a_batch_leaves_each_effect_once()
+    public async Task Batch_takes_effect_once_when_its_commit_reply_is_lost()
     {
         await StartBankAsync();
         _redis.LoseNextReply<Account>();

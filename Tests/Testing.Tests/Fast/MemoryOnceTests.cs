@@ -8,11 +8,11 @@ public sealed class MemoryOnceTests : OnceCases
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
 
     [Fact]
-    public async Task Model_finds_marks_of_events_that_are_not_part_of_their_commit()
+    public async Task Model_test_detects_event_deduplication_that_is_not_atomic_with_the_commit()
         => Assert.Contains(await RunEventsAsync(hasPlantedFault: true), IsAppliedTwice);
 
     [Fact]
-    public async Task Model_finds_marks_of_requests_that_are_not_part_of_their_commit()
+    public async Task Model_test_detects_request_deduplication_that_is_not_atomic_with_the_commit()
         => Assert.Contains(await RunRequestsAsync(hasPlantedFault: true), IsAppliedTwice);
 
     protected override void Connect(WebApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);

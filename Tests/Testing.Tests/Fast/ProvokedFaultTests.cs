@@ -13,7 +13,7 @@ public sealed class ProvokedFaultTests : TestHosts
     private IEnumerable<long> Amounts => Deliveries.Select(delivery => delivery.Event.Amount);
 
     [Fact]
-    public async Task Partitions_overtake_each_other_and_share_entry_ids()
+    public async Task Partitions_deliver_out_of_order_relative_to_each_other_and_reuse_entry_ids()
     {
         await StartAsync(Partition);
         var other = Enumerable.Range(0, 100).Select(n => $"{n}").First(id => s_four.NumberOf(id) != s_four.NumberOf("ann"));
@@ -57,7 +57,8 @@ public sealed class ProvokedFaultTests : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Handler_fails_after_each_write_and_only_repeatable_ones_repeat(bool writesToOtherPartition)
+    public async Task Only_repeatable_writes_run_again_when_a_handler_fails_after_each_write(
+        bool writesToOtherPartition)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -96,7 +97,7 @@ public sealed class ProvokedFaultTests : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Advancing_wakes_a_handler_at_the_end_of_each_delay(bool isCancellable)
+    public async Task Advancing_the_clock_wakes_a_handler_at_the_end_of_each_delay(bool isCancellable)
     {
         var start = _redis.Clock.GetUtcNow();
         OnEvent = async (_, _, token) =>

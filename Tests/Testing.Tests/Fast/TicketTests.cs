@@ -36,7 +36,7 @@ public sealed class TicketTests : IAsyncLifetime
     public async Task DisposeAsync() => await _app.DisposeAsync();
 
     [Fact]
-    public async Task Hold_expires_after_ten_minutes_and_frees_its_seats()
+    public async Task Seat_hold_expires_after_ten_minutes_and_frees_its_seats()
     {
         #region Expiry
         var booking = await HoldAsync("A1");

@@ -15,7 +15,7 @@ public sealed class InMemoryRedisTests : TestHosts
     private InMemoryRedis Redis => Get<InMemoryRedis>();
 
     [Fact]
-    public async Task Timer_also_follows_the_real_clock_which_cannot_be_advanced()
+    public async Task Timer_also_works_with_the_real_clock_but_advancing_it_throws()
     {
         _clock = TimeProvider.System;
         await StartHandlerAsync();
@@ -27,7 +27,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Wait_names_a_stuck_handler_whose_timeout_follows_the_clock()
+    public async Task Wait_for_idle_names_a_stuck_handler_and_its_timeout_follows_the_fake_clock()
     {
         OnEvent = (_, _, token) => Task.Delay(Timeout.Infinite, token);
         await StartHandlerAsync(group => (group.HandlerTimeout, group.MaxDeliveries) = (TimeSpan.FromMinutes(1), 1));

@@ -7,7 +7,7 @@ public sealed class TestClockTests : TestHosts
     private readonly InMemoryRedis _redis = new(new TestClock());
 
     [Fact]
-    public async Task Clock_stands_still_while_a_handler_works_within_a_timeout()
+    public async Task Test_clock_does_not_advance_while_a_handler_is_working_within_its_timeout()
     {
         var working = new TaskCompletionSource();
         OnEvent = (_, _, token) => working.Task.WaitAsync(TimeSpan.FromSeconds(1), _redis.Clock, token);

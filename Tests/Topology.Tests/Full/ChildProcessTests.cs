@@ -14,7 +14,7 @@ public sealed class ChildProcessTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task Arguments_environment_directory_and_exit_code_arrive()
+    public async Task Child_gets_its_arguments_environment_and_directory_and_returns_its_exit_code()
     {
         using var child = ChildProcess.Start(
             "sh",
@@ -29,7 +29,7 @@ public sealed class ChildProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task Stop_ends_one_that_heeds_SIGTERM_even_frozen_and_kills_one_that_does_not()
+    public async Task Stop_terminates_a_frozen_child_and_kills_a_child_that_ignores_SIGTERM()
     {
         using var heeding = ChildProcess.Start("sleep", ["600"], Log);
         heeding.Freeze();
@@ -43,7 +43,7 @@ public sealed class ChildProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task A_program_that_does_not_exist_says_so_in_its_log()
+    public async Task Missing_program_is_reported_in_the_child_log()
     {
         using var child = ChildProcess.Start("/no/such/program", [], Log);
         await child.WaitForExitAsync(TimeSpan.FromSeconds(30));
@@ -53,7 +53,7 @@ public sealed class ChildProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task The_child_of_a_killed_process_dies_too_even_frozen()
+    public async Task Child_dies_with_its_killed_parent_even_when_frozen()
     {
         await using var parent = PuppetProcess.Start("child", [Log]);
         await parent.WaitForOutputAsync("holding");

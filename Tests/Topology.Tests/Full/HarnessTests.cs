@@ -11,11 +11,11 @@ namespace AspireRedis.Topology.Tests.Full;
 public sealed class HarnessTests(RedisFixture fixture) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task The_single_server_answers() =>
+    public async Task Single_server_fixture_responds() =>
         Assert.Equal("PONG", await fixture.Redis[fixture.Redis.Topology.Primary].ExecuteAsync(default, "PING"));
 
     [Fact]
-    public async Task Eventually_waits_survives_exceptions_and_fails_with_what_was_waited_for()
+    public async Task Eventually_retries_after_exceptions_and_names_the_condition_on_timeout()
     {
         var looks = 0;
         await Eventually.TrueAsync(() => ++looks >= 3 || (looks == 2 ? throw new IOException("once") : false), "three looks");
@@ -33,7 +33,7 @@ public sealed class HarnessTests(RedisFixture fixture) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task A_service_that_ends_or_is_not_healthy_in_time_shows_its_output()
+    public async Task Error_includes_the_output_of_a_service_that_exits_or_stays_unhealthy()
     {
         await using var ended = ServiceProcess.Start("sh", ["-c", "echo no configuration; exit 3"]);
         var error = await Assert.ThrowsAsync<StopWaitingException>(() => ended.WaitHealthyAsync(new("http://127.0.0.1:1/health")));
@@ -49,7 +49,7 @@ public sealed class HarnessTests(RedisFixture fixture) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task A_service_is_healthy_once_its_url_answers()
+    public async Task Service_is_healthy_once_its_URL_responds()
     {
         using var listener = new TcpListener(IPAddress.Loopback, PortAllocator.Next());
         listener.Start();
@@ -74,7 +74,7 @@ public sealed class HarnessTests(RedisFixture fixture) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public void A_built_project_is_found_and_one_that_is_not_built_is_an_error()
+    public void Harness_finds_a_built_project_and_fails_for_an_unbuilt_one()
     {
         Assert.True(File.Exists(BuiltProject.Path("Tests/Topology.Tests")));
         Assert.Contains("dotnet build", Assert.Throws<InvalidOperationException>(() => BuiltProject.Path("No.Such")).Message,

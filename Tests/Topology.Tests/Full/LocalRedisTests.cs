@@ -13,7 +13,7 @@ public sealed class LocalRedisTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task A_killed_primary_is_replaced_and_comes_back_as_a_replica_and_roles_outlive_a_restart_of_everything()
+    public async Task Killed_primary_rejoins_as_a_replica_and_roles_survive_a_full_restart()
     {
         // All connections need the password, including those from replicas and Sentinels.
         var topology = RedisTopology.Create(new RedisTopologyOptions { LockNodes = 1, Password = "s3cret" });
@@ -49,7 +49,7 @@ public sealed class LocalRedisTests : IDisposable
     }
 
     [Fact]
-    public async Task A_failed_start_leaves_no_process_behind_and_deletes_the_directory()
+    public async Task Failed_start_leaves_no_process_behind_and_deletes_the_directory()
     {
         // The servers start. The lock node, which starts last, fails because of its invalid setting.
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0, LockNodes = 1,
@@ -66,7 +66,7 @@ public sealed class LocalRedisTests : IDisposable
     }
 
     [Fact]
-    public async Task Stopping_right_after_the_start_ends_by_itself_although_a_replica_may_refuse_at_first()
+    public async Task Servers_exit_cleanly_when_stopped_right_after_starting()
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
         await using var redis = await LocalRedis.StartAsync(topology, _directory.Path);
@@ -77,7 +77,7 @@ public sealed class LocalRedisTests : IDisposable
     }
 
     [Fact]
-    public async Task Without_sentinels_the_primary_is_the_server_that_says_so()
+    public async Task Primary_is_identified_by_its_reported_role_when_there_are_no_Sentinels()
     {
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
         await using var redis = await LocalRedis.StartAsync(topology, _directory.Path);

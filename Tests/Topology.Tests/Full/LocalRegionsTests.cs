@@ -13,7 +13,7 @@ public sealed class LocalRegionsTests(RegionsFixture fixture) : IClassFixture<Re
     private RedisProcess Head => Regions.Standby[Regions.Standby.Topology.Primary];
 
     [Fact]
-    public async Task What_is_written_in_the_active_region_arrives_at_the_end_of_the_chain_once_the_link_is_whole()
+    public async Task Writes_in_the_active_region_reach_every_standby_node_after_the_link_heals()
     {
         var primary = Regions.Active[Regions.Active.Topology.Primary];
         var last = Regions.Standby[Regions.Standby.Topology.Replicas[0]];
@@ -35,7 +35,8 @@ public sealed class LocalRegionsTests(RegionsFixture fixture) : IClassFixture<Re
     [InlineData(false, RedisRegionUsers.Application, "NOPERM")]
     [InlineData(false, RedisRegionUsers.Replication, "NOPERM")]
     [InlineData(false, null, "NOAUTH")]
-    public async Task Nobody_but_who_administers_its_own_region_makes_the_head_a_primary(bool ofTheOther, string? user, string error)
+    public async Task Only_the_administrator_of_the_standby_region_can_promote_its_head_node(
+        bool ofTheOther, string? user, string error)
     {
         var users = (ofTheOther ? Regions.Active : Regions.Standby).Topology.Options.Users!;
         var login = user is null ? null : new RedisLogin(user, users.PasswordOf(user));

@@ -32,7 +32,7 @@ public sealed class PortAllocatorTests
     }
 
     [Fact]
-    public async Task A_port_that_nothing_listens_on_is_kept_for_the_process_that_was_given_it()
+    public async Task Allocated_port_stays_reserved_for_its_process_even_without_a_listener()
     {
         await using var other = PuppetProcess.Start("port", []);
         await other.WaitForOutputAsync("holding");

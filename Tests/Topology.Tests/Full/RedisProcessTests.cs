@@ -14,7 +14,7 @@ public sealed class RedisProcessTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task The_append_only_file_keeps_data_over_kill_and_restart()
+    public async Task Append_only_file_keeps_data_over_kill_and_restart()
     {
         var topology = RedisTopology.Create(s_one with { Persistence = RedisPersistence.AofAlways, Password = "s3cret" });
         await using var redis = await RedisProcess.StartAsync(topology, topology.Primary, _directory.Path);
@@ -33,7 +33,7 @@ public sealed class RedisProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task Stopping_keeps_what_was_written_and_a_server_without_persistence_forgets()
+    public async Task Stopping_keeps_the_data_only_if_persistence_is_enabled()
     {
         foreach (var (persistence, expected) in new[] { (RedisPersistence.AofEverySecond, "value"), (RedisPersistence.Rdb, "value"),
             (RedisPersistence.None, null) })
@@ -51,7 +51,7 @@ public sealed class RedisProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task A_frozen_server_is_silent_until_it_is_thawed()
+    public async Task Frozen_server_does_not_respond_until_it_is_unfrozen()
     {
         var topology = RedisTopology.Create(s_one);
         await using var redis = await RedisProcess.StartAsync(topology, topology.Primary, _directory.Path);
@@ -66,7 +66,7 @@ public sealed class RedisProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task A_server_that_ends_at_once_shows_the_end_of_its_log()
+    public async Task Error_includes_the_log_tail_when_a_server_exits_immediately()
     {
         var topology = RedisTopology.Create(s_one with { ServerSettings = ["no-such-setting 1"] });
 
@@ -78,7 +78,7 @@ public sealed class RedisProcessTests : IDisposable
     }
 
     [Fact]
-    public async Task A_port_that_another_server_holds_is_an_error_and_not_mistaken_for_a_start()
+    public async Task Start_fails_when_another_server_already_uses_the_port()
     {
         var port = PortAllocator.Next();
         var topology = RedisTopology.Create(s_one, port);

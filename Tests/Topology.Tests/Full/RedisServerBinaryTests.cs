@@ -7,7 +7,7 @@ namespace AspireRedis.Topology.Tests.Full;
 public sealed class RedisServerBinaryTests
 {
     [Fact]
-    public void It_is_found_and_says_its_version()
+    public void Redis_binary_is_found_and_reports_its_version()
     {
         var binary = RedisServerBinary.Find();
 
@@ -16,7 +16,7 @@ public sealed class RedisServerBinaryTests
     }
 
     [Fact]
-    public void Without_one_the_error_tells_how_to_install_it()
+    public void Error_explains_how_to_install_Redis_when_the_binary_is_missing()
     {
         using var empty = new TemporaryDirectory();
 
@@ -26,7 +26,7 @@ public sealed class RedisServerBinaryTests
     }
 
     [Fact]
-    public void A_name_in_the_environment_must_exist_and_be_a_redis_server()
+    public void Binary_named_in_the_environment_must_exist_and_be_a_Redis_server()
     {
         Assert.Contains("/no/such", Assert.Throws<InvalidOperationException>(() => RedisServerBinary.Find("/no/such", "")).Message,
             StringComparison.Ordinal);

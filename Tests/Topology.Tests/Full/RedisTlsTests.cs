@@ -8,7 +8,7 @@ public sealed class RedisTlsTests
     private static readonly RedisTls s_tls = new("/etc/redis/redis.crt", "/etc/redis/redis.key", "/etc/redis/ca.crt");
 
     [Fact]
-    public void No_node_listens_in_plain_text()
+    public void No_node_listens_without_TLS()
     {
         var topology = RedisTopology.Create(new() { LockNodes = 1, Tls = s_tls });
 
@@ -20,12 +20,12 @@ public sealed class RedisTlsTests
     }
 
     [Fact]
-    public void A_path_that_a_connection_string_cannot_carry_is_refused()
+    public void Certificate_path_that_is_invalid_in_a_connection_string_is_rejected()
         => Assert.Equal("Tls", Assert.Throws<ArgumentException>(
             () => RedisTopology.Create(new() { Tls = s_tls with { CaFile = "/a,b" } })).ParamName);
 
     [Fact]
-    public void The_directory_of_a_run_without_TLS_is_not_taken_for_one_with_it()
+    public void Data_directory_created_without_TLS_cannot_be_reused_with_TLS()
     {
         var directory = Directory.CreateTempSubdirectory("aspire-redis-").FullName;
         var alone = new RedisTopologyOptions { Replicas = 0, Sentinels = 0 };

@@ -40,7 +40,7 @@ public sealed class RedisTopologyOptionsTests
 
     [Theory]
     [MemberData(nameof(Unusable))]
-    public void An_unusable_option_is_refused_by_its_name(string option, RedisTopologyOptions options)
+    public void Error_names_the_invalid_topology_option(string option, RedisTopologyOptions options)
     {
         var error = Assert.Throws<ArgumentException>(() => RedisTopology.Create(options, 7000));
 
@@ -49,7 +49,7 @@ public sealed class RedisTopologyOptionsTests
     }
 
     [Fact]
-    public void The_defaults_and_the_limits_are_accepted()
+    public void Default_and_boundary_values_are_accepted()
     {
         new RedisTopologyOptions().Validate();
         new RedisTopologyOptions { DownAfter = TimeSpan.FromMilliseconds(1500), Quorum = 3, LockNodes = 5, Password = "p#\"\\" }.Validate();
@@ -62,7 +62,7 @@ public sealed class RedisTopologyOptionsTests
     [InlineData(3, 2)]
     [InlineData(4, 3)]
     [InlineData(5, 3)]
-    public void The_quorum_is_a_majority_unless_given(int sentinels, int quorum)
+    public void Quorum_defaults_to_a_majority(int sentinels, int quorum)
     {
         Assert.Equal(quorum, new RedisTopologyOptions { Sentinels = sentinels }.EffectiveQuorum);
         Assert.Equal(1, new RedisTopologyOptions { Sentinels = sentinels, Quorum = 1 }.EffectiveQuorum);

@@ -45,7 +45,7 @@ public sealed class RedisTopologyTests
     }
 
     [Fact]
-    public void Primary_configuration() => Assert.Equal(
+    public void Primary_gets_the_expected_configuration() => Assert.Equal(
         """
         bind 127.0.0.1
         port 7000
@@ -66,7 +66,7 @@ public sealed class RedisTopologyTests
         TextOf("redis-1", s_full));
 
     [Fact]
-    public void Replica_configuration_with_a_password_and_further_settings() => Assert.Equal(
+    public void Replica_configuration_includes_the_password_and_custom_settings() => Assert.Equal(
         $"""
         bind * -::*
         port 7001
@@ -98,7 +98,7 @@ public sealed class RedisTopologyTests
             "/my data"));
 
     [Fact]
-    public void A_service_has_a_user_whose_password_tells_nothing_of_others()
+    public void Each_service_user_gets_a_password_that_reveals_no_other_password()
     {
         var topology = RedisTopology.Create(
             s_full with { Password = "s3cret", ServiceUsers = [new("orders", "~order:* +get") { SentinelRules = "+ping" }, new("mails", "+ping")] }, 7000);
@@ -124,7 +124,7 @@ public sealed class RedisTopologyTests
     }
 
     [Fact]
-    public void Sentinel_configuration() => Assert.Equal(
+    public void Sentinel_gets_the_expected_configuration() => Assert.Equal(
         $"""
         bind 127.0.0.1
         port 7002
@@ -151,7 +151,7 @@ public sealed class RedisTopologyTests
         TextOf("sentinel-1", s_full with { Password = "s3cret", SentinelSettings = ["loglevel verbose"] }));
 
     [Fact]
-    public void Lock_node_configuration() => Assert.Equal(
+    public void Lock_node_gets_the_expected_configuration() => Assert.Equal(
         """
         bind 127.0.0.1
         port 7004
@@ -166,7 +166,7 @@ public sealed class RedisTopologyTests
         TextOf("lock-1", s_full with { LockNodePersistence = RedisPersistence.None, LockNodeSettings = ["maxmemory 10mb"] }));
 
     [Fact]
-    public void Arguments_are_the_nodes_own_configuration_file()
+    public void Node_is_started_with_its_own_configuration_file_as_the_argument()
     {
         var topology = RedisTopology.Create(s_full, 7000);
 
@@ -175,7 +175,7 @@ public sealed class RedisTopologyTests
     }
 
     [Fact]
-    public void An_existing_configuration_file_is_kept_and_must_be_for_the_same_port()
+    public void Existing_configuration_file_is_kept_and_must_be_for_the_same_port()
     {
         using var directory = new TemporaryDirectory();
         var topology = RedisTopology.Create(s_full, 7000);
@@ -191,7 +191,7 @@ public sealed class RedisTopologyTests
     }
 
     [Fact]
-    public void In_an_existing_configuration_file_the_users_are_those_of_now()
+    public void Users_are_updated_in_an_existing_configuration_file()
     {
         using var directory = new TemporaryDirectory();
         var options = s_full with { Password = "s3cret", ServiceUsers = [new("orders", "+get"), new("gone", "+get")] };
@@ -210,7 +210,7 @@ public sealed class RedisTopologyTests
     }
 
     [Fact]
-    public void Nodes_can_be_placed_one_by_one_but_not_in_the_same_place()
+    public void Nodes_can_have_individual_addresses_but_not_duplicate_ones()
     {
         var number = 0;
         var placed = RedisTopology.Create(s_full, (_, role) => new($"10.0.0.{++number}", role == RedisRole.Sentinel ? 26379 : 6379));

@@ -48,7 +48,7 @@ public sealed class RegionLinkTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task While_it_is_cut_bytes_wait_and_arrive_when_it_is_healed()
+    public async Task Cut_link_buffers_bytes_and_delivers_them_when_it_is_healed()
     {
         _link.Cut();
         Assert.True(_link.IsCut);

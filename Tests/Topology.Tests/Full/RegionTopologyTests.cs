@@ -14,7 +14,7 @@ public sealed class RegionTopologyTests
     };
 
     [Fact]
-    public void The_head_replicates_through_the_link_as_a_user_of_the_active_region_and_its_replica_from_the_head()
+    public void Standby_head_node_replicates_the_active_region_and_feeds_its_own_replica()
     {
         var head = LinesOf("redis-1", s_standby);
         Assert.Contains("replicaof 127.0.0.1 7100", head);
@@ -31,7 +31,7 @@ public sealed class RegionTopologyTests
     }
 
     [Fact]
-    public void Its_Sentinels_monitor_nothing_and_those_of_the_active_region_log_in_as_its_own_user()
+    public void Standby_Sentinels_monitor_nothing_and_active_Sentinels_use_their_own_user()
     {
         Assert.DoesNotContain(LinesOf("sentinel-1", s_standby), l => l.StartsWith("sentinel monitor", StringComparison.Ordinal));
         var active = LinesOf("sentinel-1", s_standby with { ServiceName = "us", Users = s_activeUsers, Standby = null });
@@ -52,7 +52,7 @@ public sealed class RegionTopologyTests
     }
 
     [Fact]
-    public void What_cannot_be_a_region_is_refused()
+    public void Invalid_region_topology_is_rejected()
     {
         Refused(s_standby with { Users = null }, nameof(RedisTopologyOptions.Standby));
         Refused(s_standby with { Users = s_activeUsers }, nameof(RedisTopologyOptions.Standby));

@@ -6,7 +6,7 @@ namespace AspireRedis.Topology.Tests.Full;
 public sealed class SentinelTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task What_is_missing_is_said_when_the_topology_is_not_complete()
+    public async Task Error_lists_what_is_missing_from_an_incomplete_topology()
     {
         var redis = fixture.Redis;
         await redis.WaitUntilCompleteAsync();

@@ -13,7 +13,7 @@ public sealed class ChildProcessTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task One_that_ends_while_it_is_killed_or_asked_does_not_hang_the_caller()
+    public async Task Killing_or_polling_a_child_that_is_exiting_does_not_deadlock()
     {
         // .NET raises the Exited event on another thread, which holds a lock. This once caused a deadlock with Kill and HasExited.
         var ending = Task.Run(() => Parallel.For(0, 300, i =>

@@ -13,7 +13,7 @@ public sealed class ClusterMoveTests
     /// once waited for one another until the cluster marked them as failed.
     /// </summary>
     [Fact]
-    public async Task Slots_that_are_moved_in_a_circle_at_the_same_time_arrive_with_all_keys()
+    public async Task Slots_moved_between_shards_concurrently_in_a_cycle_keep_all_their_keys()
     {
         await using var cluster = await LocalCluster.StartAsync(RedisClusterTopology.Create(new() { ReplicasPerPrimary = 0 }));
         var primaries = cluster.Topology.Primaries;

@@ -14,7 +14,7 @@ public sealed class RegionFailoverTests(RegionsFixture fixture) : IClassFixture<
     private RedisProcess Head => Regions.Standby[Regions.Standby.Topology.Primary];
 
     [Fact]
-    public async Task The_active_region_fails_over_with_its_own_users_and_its_Sentinels_are_not_let_in_at_the_head()
+    public async Task Active_region_fails_over_and_its_Sentinels_cannot_log_in_to_the_standby()
     {
         var (active, standby) = (Regions.Active, Regions.Standby);
         // Every 10 s, the Sentinels read the list of replicas from the primary, and then try to connect to the standby's main replica.

@@ -6,7 +6,7 @@ namespace AspireRedis.Topology.Tests.Long;
 public sealed class SentinelTests(SentinelFixture fixture) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Sentinels_agree_and_a_frozen_primary_is_replaced_and_follows_once_thawed()
+    public async Task Sentinels_replace_a_frozen_primary_and_it_rejoins_as_a_replica()
     {
         var redis = fixture.Redis;
         await redis.WaitUntilCompleteAsync();

@@ -10,65 +10,70 @@ public sealed class CheckerTests
     private static HistoryBuilder History => new();
 
     [Fact]
-    public void One_after_the_other_is_right() => Right(History
+    public void Checker_accepts_holders_that_do_not_overlap() => Right(History
         .Holds("c1.1", 1, token: 10, invoked: 0, acquired: 10, release: 50).Writes("c1.1", 1, 10, at: 20)
         .Holds("c2.1", 1, token: 11, invoked: 5, acquired: 60, release: 90, queued: 8).Writes("c2.1", 1, 11, at: 70)
         .Holds("c1.1", 2, token: 12, invoked: 55, acquired: 91, release: 95, queued: 57));
 
     [Fact]
-    public void Two_tokens_alike() => Wrong(Rule.Tokens, "same token", History
+    public void Checker_detects_duplicate_fencing_tokens() => Wrong(Rule.Tokens, "same token", History
         .Holds("c1.1", 1, 10, 0, 10, release: 20).Holds("c2.1", 1, 10, 15, 30, release: 40));
 
     [Fact]
-    public void A_token_that_falls() => Wrong(Rule.Tokens, "larger token", History
+    public void Checker_detects_a_decreasing_fencing_token() => Wrong(Rule.Tokens, "larger token", History
         .Holds("c1.1", 1, 11, 0, 10, release: 20).Holds("c2.1", 1, 10, 15, 30, release: 40).Holds("c3.1", 1, 12, 41, 42, release: 43));
 
     [Fact]
-    public void A_token_that_falls_is_wrong_across_a_failover_too() => Wrong(Rule.Tokens, "larger token", History
-        .Holds("c1.1", 1, 11, 0, 10, release: 20).Fault(21, 28, 29, "redis-2").Holds("c2.1", 1, 10, 30, 40, release: 50));
+    public void Checker_detects_a_decreasing_fencing_token_across_a_failover()
+        => Wrong(Rule.Tokens, "larger token", History
+            .Holds("c1.1", 1, 11, 0, 10, release: 20).Fault(21, 28, 29, "redis-2").Holds("c2.1", 1, 10, 30, 40, release: 50));
 
     [Fact]
-    public void Two_that_believe_at_the_same_time() => Wrong(Rule.Exclusion, "for 10 ms", History
+    public void Checker_detects_two_simultaneous_holders() => Wrong(Rule.Exclusion, "for 10 ms", History
         .Holds("c1.1", 1, 10, 0, 10, release: 50).Holds("c2.1", 1, 11, 5, 40, release: 90));
 
     [Fact]
-    public void An_overlap_with_a_holder_further_back() => Wrong(Rule.Exclusion, "c1.1.1 (token 10) and c3.1.1 (token 12)", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 100)
-        // This lease is lost immediately, so it does not overlap with any other lease.
-        .Holds("c2.1", 1, 11, 5, 20, release: 30, until: 15)
-        .Holds("c3.1", 1, 12, 40, 50, release: 60));
+    public void Checker_detects_an_overlap_with_a_holder_before_the_previous_one()
+        => Wrong(Rule.Exclusion, "c1.1.1 (token 10) and c3.1.1 (token 12)", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 100)
+            // This lease is lost immediately, so it does not overlap with any other lease.
+            .Holds("c2.1", 1, 11, 5, 20, release: 30, until: 15)
+            .Holds("c3.1", 1, 12, 40, 50, release: 60));
 
     [Fact]
-    public void Believing_in_the_wrong_order() => Wrong(Rule.Exclusion, "held the lease before", History
-        .Holds("c1.1", 1, 11, 0, 10, release: 20).Holds("c2.1", 1, 10, 5, 30, release: 40));
+    public void Checker_detects_leases_that_are_held_out_of_token_order()
+        => Wrong(Rule.Exclusion, "held the lease before", History
+            .Holds("c1.1", 1, 11, 0, 10, release: 20).Holds("c2.1", 1, 10, 5, 30, release: 40));
 
     [Fact]
-    public void A_frozen_holder_believes_until_its_validity_is_over() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Holds("c1.1", 1, 10, 0, 10, release: null, until: 1000).Frozen("c1.1", 20, 5000).Loses("c1.1", 1, 5001)
-        .Holds("c2.1", 1, 11, 5, 900, release: 950));
+    public void Checker_treats_a_frozen_process_as_the_holder_until_its_lease_expires()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Holds("c1.1", 1, 10, 0, 10, release: null, until: 1000).Frozen("c1.1", 20, 5000).Loses("c1.1", 1, 5001)
+            .Holds("c2.1", 1, 11, 5, 900, release: 950));
 
     [Fact]
-    public void A_frozen_holder_that_finds_its_lease_lost_when_it_wakes_is_right() => Right(History
+    public void Checker_accepts_a_frozen_holder_that_notices_its_lost_lease_on_resuming() => Right(History
         .Holds("c1.1", 1, 10, 0, 10, release: 5010, until: 1000).Frozen("c1.1", 20, 5000).Loses("c1.1", 1, 5001)
         .Holds("c2.1", 1, 11, 5, 1020, release: 1050).Writes("c2.1", 1, 11, at: 1030).Writes("c1.1", 1, 10, at: 5002, accepted: false));
 
     [Fact]
-    public void A_frozen_holder_that_believes_when_it_wakes() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 5010, until: 1000).Frozen("c1.1", 20, 5000).Believes("c1.1", 1, 5001, until: 6000)
-        .Holds("c2.1", 1, 11, 5, 1020, release: 1050));
+    public void Checker_detects_a_frozen_holder_that_still_uses_its_expired_lease_on_resuming()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 5010, until: 1000).Frozen("c1.1", 20, 5000).Believes("c1.1", 1, 5001, until: 6000)
+            .Holds("c2.1", 1, 11, 5, 1020, release: 1050));
 
     [Fact]
-    public void A_dead_holder_believes_no_more() => Right(History
+    public void Checker_does_not_treat_a_dead_process_as_a_holder() => Right(History
         .Holds("c1.1", 1, 10, 0, 10, release: null, until: 1000).Killed("c1.1", 20)
         .Holds("c2.1", 1, 11, 5, 100, release: 150));
 
     [Fact]
-    public void A_lease_that_was_over_when_acquire_returned_was_never_held() => Right(History
+    public void Checker_ignores_a_lease_that_expired_before_acquire_returned() => Right(History
         .Holds("c1.1", 1, 10, 0, 2000, release: 2010, until: 900).Frozen("c1.1", 5, 1990)
         .Holds("c2.1", 1, 11, 5, 1020, release: 2050));
 
     [Fact]
-    public void An_overlap_after_the_loss_of_a_primary_is_counted_and_not_wrong()
+    public void Checker_counts_but_accepts_an_overlap_caused_by_a_failover()
     {
         var verdict = Right(History
             .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400, "redis-2").Holds("c2.1", 1, 11, 100, 200, release: 950));
@@ -76,36 +81,41 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void An_overlap_without_another_primary() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400).Holds("c2.1", 1, 11, 100, 200, release: 950));
+    public void Checker_detects_an_overlap_during_a_fault_without_a_failover()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400).Holds("c2.1", 1, 11, 100, 200, release: 950));
 
     [Fact]
-    public void An_overlap_that_began_before_the_failover() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 900).Holds("c2.1", 1, 11, 12, 15, release: 950).Fault(20, 300, 400, "redis-2"));
+    public void Checker_detects_an_overlap_that_began_before_the_failover()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 900).Holds("c2.1", 1, 11, 12, 15, release: 950).Fault(20, 300, 400, "redis-2"));
 
     [Fact]
-    public void An_overlap_with_a_lease_from_after_the_failover() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Fault(0, 300, 400, "redis-2").Holds("c1.1", 1, 10, 310, 320, release: 900).Holds("c2.1", 1, 11, 330, 340, release: 950));
+    public void Checker_detects_an_overlap_with_a_lease_acquired_after_the_failover()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Fault(0, 300, 400, "redis-2").Holds("c1.1", 1, 10, 310, 320, release: 900).Holds("c2.1", 1, 11, 330, 340, release: 950));
 
     [Fact]
-    public void Who_believes_longer_than_the_old_primary_could_renew() => Wrong(Rule.Exclusion, "both considered themselves the holder", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 1400, until: 1500).Fault(20, 300, 390, "redis-2")
-        .Holds("c2.1", 1, 11, 100, 200, release: 250));
+    public void Checker_detects_a_lease_held_longer_than_the_old_primary_could_have_renewed_it()
+        => Wrong(Rule.Exclusion, "both considered themselves the holder", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 1400, until: 1500).Fault(20, 300, 390, "redis-2")
+            .Holds("c2.1", 1, 11, 100, 200, release: 250));
 
     [Fact]
-    public void A_stale_write_that_the_store_made() => Wrong(Rule.Fencing, "the store accepted write", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 3010, until: 1000).Frozen("c1.1", 20, 2995)
-        .Holds("c2.1", 1, 11, 5, 1020, release: 2050).Writes("c2.1", 1, 11, at: 1030).Writes("c1.1", 1, 10, at: 3000));
+    public void Checker_detects_a_stale_write_that_the_store_accepted()
+        => Wrong(Rule.Fencing, "the store accepted write", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 3010, until: 1000).Frozen("c1.1", 20, 2995)
+            .Holds("c2.1", 1, 11, 5, 1020, release: 2050).Writes("c2.1", 1, 11, at: 1030).Writes("c1.1", 1, 10, at: 3000));
 
     [Fact]
-    public void A_stale_write_of_which_a_failover_destroyed_the_evidence_in_the_store_only()
+    public void Checker_detects_a_stale_write_even_if_a_later_failover_erased_the_newer_write()
         => Wrong(Rule.Fencing, "was accepted after", History
         .Holds("c1.1", 1, 10, 0, 10, release: 3010, until: 1000).Frozen("c1.1", 20, 2995)
         .Holds("c2.1", 1, 11, 5, 1020, release: 2050).Writes("c2.1", 1, 11, at: 1030, logged: false).Writes("c1.1", 1, 10, at: 3000)
         .Fault(4000, 4100, 4200, "redis-2"));
 
     [Fact]
-    public void A_write_that_the_failover_between_made_possible_again_is_right()
+    public void Checker_accepts_a_stale_write_if_an_earlier_failover_lost_the_newer_write()
     {
         var verdict = Right(History
             .Holds("c1.1", 1, 10, 0, 10, release: 3010, until: 1000).Frozen("c1.1", 20, 2995)
@@ -115,7 +125,7 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void An_answered_write_that_is_not_in_a_store_that_keeps_all()
+    public void Checker_detects_an_acknowledged_write_missing_from_a_durable_store()
     {
         var history = History.Holds("c1.1", 1, 10, 0, 10, release: 50).Writes("c1.1", 1, 10, at: 20, logged: false)
             .Fault(30, 40, 45, "redis-2");
@@ -124,25 +134,28 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void A_write_that_was_refused_and_made() => Wrong(Rule.Fencing, "although it had rejected the write", History
-        .Holds("c1.1", 1, 11, 0, 10, release: 50).Writes("c1.1", 1, 11, at: 20)
-        .Holds("c2.1", 1, 12, 51, 60, release: 80).Writes("c2.1", 1, 12, at: 70, accepted: false, logged: true)
-            .Writes("c2.1", 1, 12, at: 75));
+    public void Checker_detects_a_write_that_was_rejected_but_applied()
+        => Wrong(Rule.Fencing, "although it had rejected the write", History
+            .Holds("c1.1", 1, 11, 0, 10, release: 50).Writes("c1.1", 1, 11, at: 20)
+            .Holds("c2.1", 1, 12, 51, 60, release: 80).Writes("c2.1", 1, 12, at: 70, accepted: false, logged: true)
+                .Writes("c2.1", 1, 12, at: 75));
 
     [Fact]
-    public void A_write_that_was_refused_without_a_rival() => Wrong(Rule.Fencing, "no write had a larger token", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 50).Writes("c1.1", 1, 10, at: 20, accepted: false)
-        .Holds("c2.1", 1, 11, 51, 60, release: 80).Writes("c2.1", 1, 11, at: 70));
+    public void Checker_detects_a_write_that_was_rejected_without_a_newer_holder()
+        => Wrong(Rule.Fencing, "no write had a larger token", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 50).Writes("c1.1", 1, 10, at: 20, accepted: false)
+            .Holds("c2.1", 1, 11, 51, 60, release: 80).Writes("c2.1", 1, 11, at: 70));
 
     [Fact]
-    public void A_write_that_was_made_twice() => Wrong(Rule.Fencing, "twice", History
+    public void Checker_detects_a_write_that_was_applied_twice() => Wrong(Rule.Fencing, "twice", History
         .Holds("c1.1", 1, 10, 0, 10, release: 50).Writes("c1.1", 1, 10, at: 20).Logged(10, "c1.1.1/1"));
 
     [Fact]
-    public void Who_is_overtaken() => Wrong(Rule.Fairness, "was in the queue before c3.1.1", Overtaken());
+    public void Checker_detects_a_waiter_that_is_served_out_of_order()
+        => Wrong(Rule.Fairness, "was in the queue before c3.1.1", Overtaken());
 
     [Fact]
-    public void Who_is_overtaken_after_a_pause_is_not_judged()
+    public void Checker_accepts_that_a_frozen_waiter_is_served_out_of_order()
     {
         var verdict = Right(Overtaken().Frozen("c2.1", 25, 130));
         // The client that acquired the lease too early was also a waiter, so it is checked as well.
@@ -152,19 +165,21 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void Who_is_overtaken_although_its_token_is_smaller() => Wrong(Rule.Fairness, "was in the queue before", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 50)
-        .Holds("c3.1", 1, 12, 30, 60, release: 70, queued: 31)
-        .Holds("c2.1", 1, 11, 20, 71, release: 80, queued: 22));
+    public void Checker_detects_an_overtaken_waiter_that_has_the_smaller_token()
+        => Wrong(Rule.Fairness, "was in the queue before", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 50)
+            .Holds("c3.1", 1, 12, 30, 60, release: 70, queued: 31)
+            .Holds("c2.1", 1, 11, 20, 71, release: 80, queued: 22));
 
     [Fact]
-    public void Who_is_overtaken_in_a_failover_is_not_judged() => Right(Overtaken().Fault(35, 40, 45, "redis-2"));
+    public void Checker_accepts_that_a_waiter_is_served_out_of_order_during_a_failover()
+        => Right(Overtaken().Fault(35, 40, 45, "redis-2"));
 
     [Theory]
     [InlineData(0, false)]
     [InlineData(1, false)]
     [InlineData(2, true)]
-    public void Turns_within_a_process_are_right_up_to_the_bound(int localTurns, bool right)
+    public void Checker_accepts_handoffs_within_a_process_up_to_the_configured_limit(int localTurns, bool right)
     {
         var history = History
             .Holds("c1.1", 1, 10, 0, 5, release: 30)
@@ -183,42 +198,45 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void A_turn_of_another_process_is_no_local_turn() => Wrong(
+    public void Checker_does_not_count_a_handoff_to_another_process_as_local() => Wrong(
         Rule.Fairness, "was in the queue before", Overtaken(), HistoryBuilder.Options with { LocalTurns = 10 });
 
     [Fact]
-    public void Who_is_never_answered() => Wrong(Rule.Liveness, "never completed", History
+    public void Checker_detects_an_acquire_call_that_never_returns() => Wrong(Rule.Liveness, "never completed", History
         .Holds("c1.1", 1, 10, 0, 10, release: 50).Waits("c2.1", 1, invoked: 5));
 
     [Fact]
-    public void Who_is_never_answered_and_dead_is_right() => Right(History
+    public void Checker_accepts_an_unfinished_acquire_call_of_a_dead_process() => Right(History
         .Holds("c1.1", 1, 10, 0, 10, release: 50).Waits("c2.1", 1, invoked: 5).Killed("c2.1", 20));
 
     [Fact]
-    public void A_release_that_never_returns() => Wrong(Rule.Liveness, "never released its lease",
+    public void Checker_detects_a_release_call_that_never_returns() => Wrong(Rule.Liveness, "never released its lease",
         History.Holds("c1.1", 1, 10, 0, 10, release: null));
 
     [Fact]
-    public void Who_waits_too_long_in_calm() => Wrong(Rule.Liveness, "waited for 6.0 s", History
-        .Calm(1000, 20_000).Holds("c1.1", 1, 10, 0, 7000, release: 7010));
+    public void Checker_detects_an_excessive_wait_in_a_period_without_faults()
+        => Wrong(Rule.Liveness, "waited for 6.0 s", History
+            .Calm(1000, 20_000).Holds("c1.1", 1, 10, 0, 7000, release: 7010));
 
     [Fact]
-    public void Who_has_no_turn_in_calm() => Wrong(Rule.Liveness, "did not acquire a lease", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 50).Holds("c2.1", 1, 11, 0, 2000, release: 2010).Calm(1000, 6000));
+    public void Checker_detects_a_process_that_gets_no_lease_in_a_period_without_faults()
+        => Wrong(Rule.Liveness, "did not acquire a lease", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 50).Holds("c2.1", 1, 11, 0, 2000, release: 2010).Calm(1000, 6000));
 
     [Fact]
-    public void A_fault_after_which_somebody_is_forgotten() => Wrong(Rule.Liveness, "some processes did not acquire a lease", History
-        .Holds("c1.1", 1, 10, 0, 10, release: 50).Fault(60, 70, settled: null));
+    public void Checker_detects_a_process_that_never_recovers_from_a_fault()
+        => Wrong(Rule.Liveness, "some processes did not acquire a lease", History
+            .Holds("c1.1", 1, 10, 0, 10, release: 50).Fault(60, 70, settled: null));
 
     [Fact]
-    public void A_failure_without_a_fault()
+    public void Checker_detects_a_failed_call_when_no_fault_was_injected()
     {
         Wrong(Rule.Stability, "failed", History.Waits("c1.1", 1, 100).Fails("c1.1", 1, 200));
         Right(History.Waits("c1.1", 1, 100).Fails("c1.1", 1, 200).Fault(150, 300, 400));
     }
 
     [Fact]
-    public void A_lease_that_is_lost_without_a_fault()
+    public void Checker_detects_a_lost_lease_when_no_fault_was_injected()
     {
         Wrong(Rule.Stability, "lost its lease", History.Holds("c1.1", 1, 10, 0, 10, release: 2000).Loses("c1.1", 1, 1010));
         Right(History.Holds("c1.1", 1, 10, 0, 10, release: 2000).Loses("c1.1", 1, 1010).Frozen("c1.1", 500, 1005));

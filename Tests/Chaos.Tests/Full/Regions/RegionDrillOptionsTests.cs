@@ -30,7 +30,7 @@ public sealed class RegionDrillOptionsTests
     [InlineData("--only requires --faults", "--promotions", "1", "--only", "FreezeRegion")]
     [InlineData("Unknown option '--what'", "--what", "1")]
     [InlineData("start different drills", "--backup-orders", "100", "--promotions", "1")]
-    public void Invalid_drill_option_is_named(string message, params string[] arguments)
+    public void Error_names_the_invalid_drill_option(string message, params string[] arguments)
         => Assert.Contains(message, Assert.Throws<ArgumentException>(() => RegionDrillOptions.Parse(arguments)).Message,
             StringComparison.Ordinal);
 }

@@ -16,7 +16,7 @@ public sealed class BrokenStorageTests
     [Theory]
     [InlineData(StorageDefect.None, "")]
     [InlineData(StorageDefect.UncheckedReads, "Totals SerialOrder Reads")]
-    public Task Commit_in_the_middle_of_other_transactions_reveals_unchecked_reads(StorageDefect defect, string broken)
+    public Task Checker_detects_a_storage_that_does_not_validate_reads_at_commit(StorageDefect defect, string broken)
         => CheckAsync(new() { Replicas = 0, Sentinels = 0 }, defect, broken, async (_, one, other) =>
         {
             await InterruptAsync(one.AuditAsync, () => other.TransferAsync(0, 1, 100, s_call));
@@ -26,7 +26,7 @@ public sealed class BrokenStorageTests
     [Theory]
     [InlineData(StorageDefect.None, "")]
     [InlineData(StorageDefect.CounterVersions, "Totals SerialOrder")]
-    public Task Failover_that_loses_a_write_after_it_was_read_reveals_counters(StorageDefect defect, string broken)
+    public Task Checker_detects_version_numbers_that_are_reused_after_a_failover(StorageDefect defect, string broken)
         => CheckAsync(new(), defect, broken, async (servers, one, other) =>
         {
             await other.TransferAsync(0, 1, 1, s_call);

@@ -19,7 +19,7 @@ public sealed class TransactionCheckerTests
     [InlineData(HistoryEventKind.Failed, 0, 0, "Outcomes")]
     [InlineData(HistoryEventKind.Committed, 1, 0, "Handlers")]
     [InlineData(HistoryEventKind.Committed, 1, 2, "Handlers")]
-    public void Outcome_must_match_the_commits_and_the_handled_events(HistoryEventKind outcome, int commits, int handled, string broken)
+    public void Checker_requires_each_outcome_to_match_the_commits_and_handled_events(HistoryEventKind outcome, int commits, int handled, string broken)
     {
         var ledger = new Ledger(
             [.. Enumerable.Range(1, commits).SelectMany(n => new Booked[] { new("t", 0, -1, 1000 - n), new("t", 1, 1, 1000 + n) })],

@@ -21,19 +21,23 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     private static readonly TimeSpan s_time = TimeSpan.FromSeconds(8);
 
     [Fact]
-    public Task A_release_that_does_not_compare_the_token() => IsFoundAsync(LockKind.PollingReleaseWithoutComparing, Rule.Exclusion);
+    public Task Checker_catches_a_lock_whose_release_does_not_compare_the_token()
+        => IsFoundAsync(LockKind.PollingReleaseWithoutComparing, Rule.Exclusion);
 
     [Fact]
-    public Task A_guarded_write_without_the_fencing_check() => IsFoundAsync(LockKind.LeaseWithoutFencing, Rule.Fencing);
+    public Task Checker_catches_a_guarded_write_without_the_fencing_check()
+        => IsFoundAsync(LockKind.LeaseWithoutFencing, Rule.Fencing);
 
     [Fact]
-    public Task Scripts_that_ignore_the_lease() => IsFoundAsync(LockKind.LeaseIgnoredByScripts, Rule.Exclusion, Rule.Fairness);
+    public Task Checker_catches_scripts_that_ignore_the_lease()
+        => IsFoundAsync(LockKind.LeaseIgnoredByScripts, Rule.Exclusion, Rule.Fairness);
 
     [Fact]
-    public Task A_holder_that_does_not_notice_that_its_time_is_over() => IsFoundAsync(LockKind.PollingBelievesForEver, Rule.Exclusion);
+    public Task Checker_catches_a_holder_that_ignores_the_expiry_of_its_lease()
+        => IsFoundAsync(LockKind.PollingBelievesForEver, Rule.Exclusion);
 
     [Fact]
-    public async Task The_same_polling_lock_without_a_fault_is_found_right()
+    public async Task Checker_accepts_the_polling_lock_when_no_bug_is_injected()
     {
         using var directory = new TemporaryDirectory();
         var result = await Round.RunAsync(LockSystem.OnOneServer(LockKind.Polling), Random.Shared.Next(), s_time, directory.Path);
@@ -41,11 +45,11 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public Task A_promoted_server_whose_clock_is_behind_by_more_than_a_failover_takes()
+    public Task Checker_catches_a_promoted_server_whose_clock_lags_more_than_the_failover_time()
         => IsFoundAsync(LockSystem.Sentinel, RedisFaultKind.ClockFarBehind, Rule.Tokens);
 
     [Fact]
-    public Task Sentinels_that_are_dead_and_count()
+    public Task Checker_catches_stalled_leases_when_dead_Sentinels_count_toward_the_majority()
         => IsFoundAsync(LockSystem.Durable, RedisFaultKind.ReplaceSentinelsWithoutReset, Rule.Liveness);
 
     // Repeats the round, because the checker detects the fault only if two holders with the same token have both written.

@@ -15,16 +15,20 @@ public sealed class LockHistoryTests(ITestOutputHelper output)
     private const int Judged = 50;
 
     [Fact]
-    public Task Leases_on_one_server_that_keeps_what_it_has_answered() => HoldsAsync(LockSystem.Alone, TimeSpan.FromSeconds(15));
+    public Task Leases_on_one_persistent_server_pass_a_random_history()
+        => HoldsAsync(LockSystem.Alone, TimeSpan.FromSeconds(15));
 
     [Fact]
-    public Task Leases_on_a_Sentinel_deployment() => HoldsAsync(LockSystem.Sentinel, TimeSpan.FromSeconds(30));
+    public Task Leases_on_a_Sentinel_deployment_pass_a_random_history()
+        => HoldsAsync(LockSystem.Sentinel, TimeSpan.FromSeconds(30));
 
     [Fact]
-    public Task Durable_leases_whose_Sentinels_are_replaced() => HoldsAsync(LockSystem.Durable, TimeSpan.FromSeconds(15));
+    public Task Durable_leases_pass_a_random_history_while_Sentinels_are_replaced()
+        => HoldsAsync(LockSystem.Durable, TimeSpan.FromSeconds(15));
 
     [Fact]
-    public Task Redlock_over_five_nodes() => HoldsAsync(LockSystem.Redlock, TimeSpan.FromSeconds(15));
+    public Task Redlock_on_five_nodes_passes_a_random_history()
+        => HoldsAsync(LockSystem.Redlock, TimeSpan.FromSeconds(15));
 
     private async Task HoldsAsync(LockSystem system, TimeSpan time)
     {

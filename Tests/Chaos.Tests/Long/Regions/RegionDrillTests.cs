@@ -16,7 +16,7 @@ public sealed class RegionDrillTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task Neither_a_switch_nor_the_loss_of_a_region_loses_an_order_that_the_standby_had_acknowledged()
+    public async Task Orders_acknowledged_by_the_standby_survive_a_switch_and_a_region_loss()
     {
         var options = new RegionDrillOptions(Promotions: 1, Switches: 1, Rate: 10, TimeSpan.FromMilliseconds(20), Durability.Region,
             Seed: 1, Json: null);
@@ -32,7 +32,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task What_a_region_sells_that_was_replaced_and_does_not_check_the_permission_is_found()
+    public async Task Drill_detects_sales_by_a_replaced_region_that_skips_the_write_permit_check()
     {
         var options = new RegionDrillOptions(Promotions: 1, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(1), Durability.Replica,
             Seed: 1, Json: null)
@@ -48,7 +48,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task Orders_survive_a_region_that_is_frozen_and_wakes_and_one_that_reaches_no_witness()
+    public async Task Orders_survive_a_frozen_region_and_a_region_cut_off_from_its_witnesses()
     {
         var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(20), Durability.Replica,
             Seed: 1, Json: null)
@@ -65,7 +65,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task A_shop_is_restored_from_a_backup_of_its_standby_into_empty_regions_only_and_fits_together()
+    public async Task Standby_backup_restores_a_consistent_shop_and_only_into_empty_regions()
     {
         var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(1), Durability.Replica,
             Seed: 1, Json: null)

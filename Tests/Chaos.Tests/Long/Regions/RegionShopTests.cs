@@ -26,7 +26,7 @@ public sealed class RegionShopTests : IDisposable
     }
 
     [Fact]
-    public async Task A_standby_answers_that_the_other_region_is_active_until_it_is_promoted_and_sells_then_without_a_restart()
+    public async Task Standby_shop_rejects_orders_until_promoted_and_then_sells_without_a_restart()
     {
         await using var shop = await TwoRegionShop.StartAsync(_directory.Path, TimeSpan.FromMilliseconds(20), Durability.Replica,
             automatic: false, CancellationToken.None);

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Fast.AspNetCore;
 public sealed class ConfigurationTests
 {
     [Fact]
-    public void A_group_has_its_own_settings_over_those_of_all()
+    public void Group_settings_override_the_settings_shared_by_all_groups()
     {
         var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
             ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1"));
@@ -18,7 +18,7 @@ public sealed class ConfigurationTests
     }
 
     [Fact]
-    public void Without_settings_the_options_stay_as_they_are()
+    public void Options_keep_their_defaults_when_nothing_is_configured()
     {
         var options = Read<ConsumerGroupOptions>("mailers");
 
@@ -26,11 +26,11 @@ public sealed class ConfigurationTests
     }
 
     [Fact]
-    public void A_group_without_a_name_is_refused() => Assert.Throws<ArgumentException>(
+    public void Group_without_a_name_is_rejected() => Assert.Throws<ArgumentException>(
         "group", () => new ServiceCollection().AddRedisCoordinationCore().AddHandler<Numbered, Mailer>(" "));
 
     [Fact]
-    public void A_value_that_cannot_be_converted_is_named()
+    public void Error_names_a_setting_whose_value_cannot_be_converted()
     {
         var e = Assert.Throws<InvalidOperationException>(() => Read<ConsumerGroupOptions>("mailers", ("Consumer:mailers:MinIdle", "soon")));
 

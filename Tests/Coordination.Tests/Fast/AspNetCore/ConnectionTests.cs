@@ -12,7 +12,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     [Theory]
     [InlineData(null)]
     [InlineData(" ")]
-    public async Task A_missing_connection_string_is_named_in_the_error(string? connectionString)
+    public async Task Missing_connection_string_is_named_in_the_error(string? connectionString)
     {
         var e = await Assert.ThrowsAsync<InvalidOperationException>(
             () => StartAsync("cache", ("ConnectionStrings:cache", connectionString)));
@@ -21,7 +21,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public async Task A_connection_string_that_cannot_be_read_ends_the_start()
+    public async Task Malformed_connection_string_fails_startup()
     {
         var builder = Builder(("ConnectionStrings:redis", "localhost,noSuchOption=1"));
         builder.AddRedisCoordination();
@@ -31,7 +31,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public void For_how_long_a_durable_write_waits_is_a_setting()
+    public void Durable_write_timeout_is_configurable()
     {
         var builder = Builder(("ConnectionStrings:redis", redis.ConnectionString), ("Redis:DurableWriter:AcknowledgeTimeout", "00:00:07"));
         builder.AddRedisCoordination();
@@ -41,7 +41,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public async Task The_connection_carries_the_name_of_the_application_and_is_there_when_the_host_has_started()
+    public async Task Connection_is_named_after_the_application_and_is_open_after_host_startup()
     {
         using var host = await StartAsync(("ConnectionStrings:redis", redis.ConnectionString));
 
@@ -52,7 +52,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public async Task A_single_server_that_answers_is_healthy()
+    public async Task Reachable_single_server_is_healthy()
     {
         using var host = await StartAsync(("ConnectionStrings:redis", redis.ConnectionString));
 
@@ -65,7 +65,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public async Task The_endpoint_map_of_the_connection_says_where_to_connect_instead()
+    public async Task Endpoint_map_redirects_the_connection_to_another_address()
     {
         // This address is reserved for documentation, so no server responds there.
         const string Inside = "192.0.2.1:6379";
@@ -80,7 +80,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public async Task An_endpoint_map_that_cannot_be_read_is_refused_with_its_entry()
+    public async Task Malformed_endpoint_map_is_rejected_and_the_error_names_the_entry()
     {
         var e = await Assert.ThrowsAsync<FormatException>(
             () => StartAsync(("ConnectionStrings:redis", "localhost"), ("REDIS_ENDPOINTMAP", "192.0.2.1:6379=127.0.0.1")));
@@ -89,7 +89,7 @@ public sealed class ConnectionTests(RedisFixture redis) : ConnectionTestBase, IC
     }
 
     [Fact]
-    public void Region_that_is_configured_but_not_added_is_refused()
+    public void Startup_fails_when_a_region_is_configured_but_not_registered()
     {
         var builder = Builder(("ConnectionStrings:redis", "localhost"), ("Regions:Name", "north"));
         builder.AddRedisCoordination();

@@ -23,7 +23,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     }
 
     [Fact]
-    public async Task Keys_belong_to_their_caller()
+    public async Task Idempotency_keys_are_scoped_to_the_caller()
         => Assert.Equal(["1", "2", "3", "1"],
             [(await PostAsync("/value", user: "ann")).Body, (await PostAsync("/value", user: "bob")).Body, (await PostAsync("/value")).Body,
             (await PostAsync("/value", user: "ann")).Body]);
@@ -32,7 +32,8 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     [InlineData("/untyped", HttpStatusCode.Created)]
     [InlineData("/typed", HttpStatusCode.OK)]
     [InlineData("/value", HttpStatusCode.OK)]
-    public async Task Failure_after_the_commit_leaves_one_effect_and_the_retry_gets_its_answer(string path, HttpStatusCode status)
+    public async Task Retry_after_a_failure_that_follows_the_commit_gets_the_committed_response(
+        string path, HttpStatusCode status)
     {
         _afterCommit = () => throw new FormatException();
         Assert.Equal(status, (await PostAsync(path)).Status);
@@ -45,7 +46,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     }
 
     [Fact]
-    public async Task Concurrent_request_waits_for_a_first_one_whose_client_has_left()
+    public async Task Duplicate_request_waits_for_the_original_even_if_its_client_has_disconnected()
     {
         var (mayEnd, leaving) = (new TaskCompletionSource(), new CancellationTokenSource());
         _afterCommit = () => mayEnd.Task;
@@ -61,7 +62,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     }
 
     [Fact]
-    public async Task Concurrent_request_that_may_not_wait_gets_409()
+    public async Task Concurrent_duplicate_gets_409_when_waiting_is_disabled()
     {
         var mayEnd = new TaskCompletionSource();
         _afterCommit = () => mayEnd.Task;
@@ -75,7 +76,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     }
 
     [Fact]
-    public async Task Forgotten_request_is_neither_answered_nor_run_again()
+    public async Task Repeated_request_gets_410_after_its_stored_response_was_deleted()
     {
         using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()) };
         (await http.DeleteAsync((await PostAsync("/untyped")).Location)).EnsureSuccessStatusCode();

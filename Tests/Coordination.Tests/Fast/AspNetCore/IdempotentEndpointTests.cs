@@ -44,7 +44,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [InlineData("problem")]
     [InlineData("empty")]
     [InlineData("null")]
-    public async Task Final_commit_sends_each_kind_of_result_as_an_ordinary_endpoint_does(string kind)
+    public async Task Final_commit_sends_every_result_type_like_an_ordinary_endpoint(string kind)
     {
         await StartAsync(app =>
         {
@@ -74,7 +74,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Controller_action_commits_once_and_keeps_the_results_of_MVC()
+    public async Task Controller_action_commits_once_and_supports_MVC_results()
     {
         await StartAsync(app => app.MapControllers().RequireIdempotencyKey(options => options.IsOptional = true));
 
@@ -90,7 +90,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Attribute_applies_to_a_fallback_route_and_the_commit_follows_Produces()
+    public async Task Idempotent_attribute_works_on_a_fallback_route_and_respects_Produces()
     {
         await StartAsync(app => app.MapFallbackToController("/{*path}", nameof(FallbackController.Draw), "Fallback"));
 
@@ -101,7 +101,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public void Attribute_of_an_action_throws_without_Redis()
+    public void Idempotent_controller_action_throws_when_Redis_is_not_registered()
     {
         using var services = new ServiceCollection().BuildServiceProvider();
         var action = new ActionContext(new DefaultHttpContext { RequestServices = services }, new(), new());
@@ -138,7 +138,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData(false, 422)]
     [InlineData(true, 200)]
-    public async Task Repetition_with_another_host_name_is_refused_by_default(bool ignoreHost, int status)
+    public async Task Repeated_request_with_a_different_host_name_is_rejected_by_default(bool ignoreHost, int status)
     {
         await StartAsync(app => app.MapPost("/", () => ++_runs).RequireIdempotencyKey(key => key.IgnoreHost = ignoreHost));
         await PostAsync();
@@ -153,7 +153,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [InlineData("length")]
     [InlineData("abort")]
     [InlineData("clear")]
-    public async Task Final_commit_is_refused_if_its_response_is_broken(string kind)
+    public async Task Final_commit_is_rejected_when_its_response_is_malformed(string kind)
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
         {
@@ -167,7 +167,8 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData(false, 200)]
     [InlineData(true, 422)]
-    public async Task Exception_frees_the_key_unless_the_endpoint_has_read_its_id(bool readsId, int status)
+    public async Task Exception_frees_the_idempotency_key_unless_the_endpoint_read_the_request_id(
+        bool readsId, int status)
     {
         await StartAsync(app => app.MapPost("/", (int amount, IIdempotentRequest request) =>
         {
@@ -179,7 +180,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Refusal_is_stored_if_the_endpoint_has_read_its_id()
+    public async Task Error_response_is_stored_if_the_endpoint_read_the_request_id()
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => Results.BadRequest(request.Id)).RequireIdempotencyKey());
 
@@ -187,7 +188,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Response_waits_for_a_named_write_and_keeps_the_headers_of_callbacks()
+    public async Task Response_waits_for_a_named_write_and_keeps_headers_set_by_callbacks()
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
         {
@@ -201,7 +202,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Later_attempt_restarts_the_retention_period()
+    public async Task Retried_request_restarts_the_retention_period_of_its_idempotency_key()
     {
         await StartAsync(app => app.MapPost("/", () => Results.StatusCode(++_runs == 1 ? 503 : 200)).RequireIdempotencyKey());
         await using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
@@ -216,7 +217,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Full_Redis_still_replays_a_response()
+    public async Task Stored_response_is_replayed_even_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -230,7 +231,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Attribute_also_applies_to_a_minimal_endpoint()
+    public async Task Idempotent_attribute_also_works_on_a_minimal_API_endpoint()
     {
         await StartAsync(app => app.MapPost("/", [RequireIdempotencyKey] () => ++_runs));
 
@@ -305,7 +306,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Named_write_after_the_start_of_a_stream_throws()
+    public async Task Named_write_throws_after_the_response_has_started_streaming()
     {
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, HttpResponse response) =>
         {
@@ -319,7 +320,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Each_application_has_its_own_keys()
+    public async Task Each_application_has_its_own_idempotency_keys()
     {
         var billing = await StartAsync(app => app.MapPost("/", () => "charged").RequireIdempotencyKey(), "Billing");
         var checkout = await StartAsync(
@@ -332,7 +333,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Endless_stream_reaches_its_client_and_ends_when_the_client_leaves()
+    public async Task Endless_response_streams_to_the_client_until_it_disconnects()
     {
         var ended = new TaskCompletionSource();
         await StartAsync(app => app.MapPost("/", async (HttpResponse response, CancellationToken left) =>
@@ -368,7 +369,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData("text/plain", TooLarge)]
     [InlineData("text/event-stream", 1)]
-    public async Task Final_commit_is_refused_if_its_response_cannot_be_stored(string type, int length)
+    public async Task Final_commit_is_rejected_if_its_response_cannot_be_stored(string type, int length)
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
         {
@@ -400,7 +401,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData("key")]
     [InlineData(null)]
-    public async Task Write_without_a_name_throws_and_shows_the_remedy(string? key)
+    public async Task Unnamed_write_throws_an_error_that_explains_the_fix(string? key)
     {
         await StartAsync(app => app.MapPost("/", (IRedisStore store) => store.TransactAsync(tx => tx.CreditAsync("a")))
             .RequireIdempotencyKey(options => options.IsOptional = true));
@@ -412,7 +413,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Named_write_happens_once_and_a_repeatable_one_in_each_attempt()
+    public async Task OnceAsync_write_runs_once_but_a_repeatable_write_runs_on_every_attempt()
     {
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, IRedisStore store) =>
         {
@@ -428,7 +429,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData("key")]
     [InlineData(null)]
-    public async Task Client_gets_the_response_of_the_final_commit_whatever_follows(string? key)
+    public async Task Client_gets_the_committed_response_regardless_of_what_the_endpoint_does_next(string? key)
     {
         Exception? second = null;
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request) =>
@@ -445,7 +446,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Only_the_first_response_has_the_cookie()
+    public async Task Replayed_response_omits_the_cookie()
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
         {
@@ -464,7 +465,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Description_for_OpenAPI_has_the_header_and_the_responses()
+    public async Task OpenAPI_document_describes_the_idempotency_header_and_responses()
     {
         await StartAsync(app =>
         {

@@ -42,7 +42,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Duplicate_that_throws_before_its_commit_gets_the_response_of_the_other()
+    public async Task Duplicate_that_throws_before_committing_gets_the_response_of_the_original()
     {
         var otherHasCommitted = new TaskCompletionSource();
         await using var app = await StartAsync(async (IIdempotentRequest request) =>
@@ -85,7 +85,8 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData(503, false, 2)]
     [InlineData(409, false, 1)]
     [InlineData(409, true, 1)]
-    public async Task Status_decides_whether_a_response_without_changes_is_stored(int status, bool isBrief, int runs)
+    public async Task Status_code_decides_whether_a_response_without_writes_is_stored(
+        int status, bool isBrief, int runs)
     {
         await using var app = await StartAsync(
             (IIdempotentRequest request) => request.CommitAsync(_ => Task.FromResult(Results.Text($"{++_runs}", statusCode: status))),
@@ -101,7 +102,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData("named")]
     [InlineData("event")]
     [InlineData("forget")]
-    public async Task Any_other_write_is_refused_with_the_remedy(string kind)
+    public async Task Write_outside_the_final_commit_throws_an_error_that_explains_the_fix(string kind)
     {
         await using var app = await StartAsync((IIdempotentRequest request, IRedisStore store, IEventPublisher events) => kind switch
         {
@@ -116,7 +117,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Commit_in_another_partition_than_the_key_is_refused_with_the_remedy()
+    public async Task Commit_outside_the_partition_of_the_idempotency_key_throws_a_helpful_error()
     {
         await using var app = await StartAsync(
             (IIdempotentRequest request) => request.CommitAsync(tx => tx.CreditAsync("a")), accounts: new Partitions("accounts", 4));
@@ -126,7 +127,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Record_with_the_id_of_the_request_is_in_the_partition_of_its_key()
+    public async Task Record_keyed_by_the_request_id_shares_the_partition_of_the_idempotency_key()
     {
         var partitions = new Partitions("accounts", 4);
         await using var app = await StartAsync(
@@ -143,7 +144,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Versions_with_and_without_the_option_share_their_keys()
+    public async Task Endpoints_with_and_without_single_transaction_mode_share_idempotency_keys()
     {
         await using var old = await StartAsync(CreditAsync, key => key.IsOneTransaction = false);
         await using var upgraded = await StartAsync(CreditAsync);
@@ -155,7 +156,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Request_commits_nothing_if_an_old_version_claims_its_key_meanwhile()
+    public async Task Request_commits_nothing_if_an_older_version_claims_its_idempotency_key()
     {
         await using var old = await StartAsync(() => Results.StatusCode(503), key => key.IsOneTransaction = false);
         await using var upgraded = await StartAsync(async (IIdempotentRequest request) =>

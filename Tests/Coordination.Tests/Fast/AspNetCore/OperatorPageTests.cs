@@ -16,7 +16,7 @@ public sealed class OperatorPageTests
     private const string Exports = "exports";
 
     [Fact]
-    public async Task Page_controls_the_stream_and_job_of_a_worker_without_HTTP()
+    public async Task Operator_page_controls_the_stream_and_job_of_a_worker_that_has_no_HTTP_server()
     {
         await using var host = await StartAsync();
         using var worker = await StartWorkerAsync(host);
@@ -63,7 +63,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Stopped_service_is_listed_until_an_operator_forgets_it()
+    public async Task Stopped_service_stays_listed_until_an_operator_removes_it()
     {
         await using var host = await StartAsync();
         using var worker = await StartWorkerAsync(host);
@@ -80,7 +80,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Silent_instance_counts_as_stopped_and_its_successor_removes_it()
+    public async Task Instance_without_heartbeats_is_shown_as_stopped_until_its_successor_starts()
     {
         await using var host = await StartAsync();
         var reporter = host.Get<InstanceReporter>();
@@ -121,7 +121,7 @@ public sealed class OperatorPageTests
     [Theory]
     [InlineData("delete-all")]
     [InlineData("requeue-all")]
-    public async Task Action_affects_only_the_dead_letters_that_were_counted(string action)
+    public async Task Bulk_action_affects_only_the_dead_letters_that_the_operator_confirmed(string action)
     {
         await using var host = await StartAsync();
         await host.KillAsync(new("1", "Old"), new("2", "Old"));
@@ -137,7 +137,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Cancelling_an_earlier_run_of_a_job_spares_the_current_one()
+    public async Task Cancelling_an_earlier_job_run_does_not_cancel_the_current_run()
     {
         const string Job = "reports/leap-day";
         await using var host = await StartAsync();
@@ -179,7 +179,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Operator_runs_or_cancels_a_timer_but_not_one_that_has_replaced_it()
+    public async Task Operator_can_run_or_cancel_a_timer_unless_it_has_been_replaced()
     {
         await using var host = await StartAsync();
         var replaced = await ScheduleAsync("order-1", "Old");
@@ -203,7 +203,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Events_of_an_id_are_found_in_its_partition_but_not_by_a_hidden_value()
+    public async Task Search_finds_events_by_id_in_their_partition_but_not_by_a_redacted_value()
     {
         await using var host = await StartAsync();
         await host.KillAsync([.. Enumerable.Range(0, 20).Select(n => new MailRequested($"order-{n}", "Hello", "swordfish"))]);
@@ -218,7 +218,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Only_allowed_records_are_shown_and_without_their_hidden_values()
+    public async Task Page_shows_only_allowed_record_types_and_redacts_their_hidden_values()
     {
         await using var host = await StartAsync();
         var store = host.Get<IRedisStore>();
@@ -233,7 +233,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Record_is_shown_with_the_last_events_of_its_history_without_hidden_values()
+    public async Task Record_is_shown_with_its_latest_history_events_and_hidden_values_are_redacted()
     {
         await using var host = await StartAsync();
         await host.Get<IRedisStore>().TransactAsync(async tx =>
@@ -293,7 +293,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Refusal_behind_a_proxy_names_the_Host_header()
+    public async Task Error_for_a_request_rejected_behind_a_proxy_mentions_the_Host_header()
     {
         await using var host = await StartAsync();
         using var http = host.ClientOf("ann");

@@ -15,8 +15,10 @@ public sealed class KeySlotTests
     [InlineData("foo{{bar}}zap", 4015)]
     [InlineData("foo{bar}{zap}", 5061)]
     [InlineData("foo{bar", 15278)]
-    public void The_slot_is_that_of_the_hash_tag_and_else_of_the_whole_key(string key, int slot) => Assert.Equal(slot, KeySlot.Of(key));
+    public void Slot_is_computed_from_the_hash_tag_or_else_from_the_whole_key(string key, int slot)
+        => Assert.Equal(slot, KeySlot.Of(key));
 
     [Fact]
-    public void Keys_that_are_no_text_have_the_slot_of_their_bytes() => Assert.Equal(KeySlot.Of("\u0001"), KeySlot.Of(new byte[] { 1 }));
+    public void Slot_of_a_binary_key_is_computed_from_its_bytes()
+        => Assert.Equal(KeySlot.Of("\u0001"), KeySlot.Of(new byte[] { 1 }));
 }

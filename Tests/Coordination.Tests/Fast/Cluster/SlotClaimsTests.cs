@@ -10,7 +10,7 @@ public sealed class SlotClaimsTests
     private readonly SlotClaims _claims = new(TimeProvider.System);
 
     [Fact]
-    public void The_higher_configuration_epoch_is_right_whoever_speaks_last()
+    public void Slot_claim_with_the_higher_config_epoch_wins_regardless_of_arrival_order()
     {
         Assert.True(_claims.Apply(View("a", "a master - 1 0-100", "b slave a 1")));
         Assert.True(_claims.Apply(View("b", "a master,fail - 1", "b master - 5 0-100")));
@@ -22,7 +22,7 @@ public sealed class SlotClaimsTests
     }
 
     [Fact]
-    public void A_single_slot_that_was_moved_is_that_of_its_new_owner_alone()
+    public void Moving_one_slot_changes_the_owner_of_only_that_slot()
     {
         _claims.Apply(View("a", "a master - 1 0-100 [50->-c]", "c master - 2 101-16383"));
         Assert.Equal("a", _claims.OwnerOf(50));
@@ -33,7 +33,7 @@ public sealed class SlotClaimsTests
     }
 
     [Fact]
-    public void What_its_owner_gives_up_may_be_claimed_with_a_lower_epoch_and_is_its_own_until_then()
+    public void Claim_with_a_lower_epoch_succeeds_only_after_the_owner_releases_the_slot()
     {
         _claims.Apply(View("a", "a master - 9 0-100", "c master - 2 101-16383"));
         Assert.False(_claims.Apply(View("c", "a master - 9", "c master - 2 0-16383")));
@@ -50,7 +50,7 @@ public sealed class SlotClaimsTests
     [InlineData("a 127.0.0.1:7001@17001,host.example myself,master - 0 0 3 connected 5 7-9 [11-<-b]", "127.0.0.1:7001")]
     [InlineData("a :7002@17002 myself,master - 0 0 3 connected 5 7-9", "127.0.0.1:7000")]
     [InlineData("a ::1:7003@17003 myself,master - 0 0 3 connected 5 7-9", "[::1]:7003")]
-    public void A_line_of_CLUSTER_NODES_is_read_with_what_may_be_in_an_address(string line, string address)
+    public void CLUSTER_NODES_parser_handles_every_address_format(string line, string address)
     {
         var node = Assert.Single(ClusterView.Parse(line + "\n", s_speaker).Nodes);
 
@@ -63,7 +63,7 @@ public sealed class SlotClaimsTests
     [InlineData("ERR This instance has cluster support disabled")]
     [InlineData("a 127.0.0.1:7001@17001 myself,master - 0 0 3 connected 5-99999")]
     [InlineData("a 127.0.0.1:7001@17001 master - 0 0 3 connected")]
-    public void What_is_no_such_reply_is_refused(string text)
+    public void Malformed_CLUSTER_NODES_reply_is_rejected(string text)
         => Assert.Throws<FormatException>(() => ClusterView.Parse(text, s_speaker));
 
     /// <summary>Creates a view from nodes in the format "ID FLAGS PRIMARY EPOCH SLOTS...".</summary>

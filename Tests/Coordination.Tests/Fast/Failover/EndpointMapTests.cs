@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Failover;
 public sealed class EndpointMapTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_client_reaches_an_address_that_leads_nowhere_by_the_map()
+    public async Task Endpoint_map_lets_a_client_connect_to_an_otherwise_unreachable_address()
     {
         // This address is reserved for documentation (RFC 5737), so no server responds there.
         var options = ConfigurationOptions.Parse(redis.ConnectionString);
@@ -23,7 +23,7 @@ public sealed class EndpointMapTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task What_is_not_in_the_map_stays_as_it_is()
+    public async Task Unmapped_endpoint_is_left_unchanged()
     {
         var other = IPEndPoint.Parse("192.0.2.2:6379");
         Assert.Equal(other, await EndpointMap.Parse("192.0.2.1:6379=127.0.0.1:1").GetSocketConnectEndpointAsync(other, default));
@@ -34,5 +34,6 @@ public sealed class EndpointMapTests(RedisFixture redis) : IClassFixture<RedisFi
     [InlineData("192.0.2.1=127.0.0.1:1")]
     [InlineData("host:6379=127.0.0.1:1")]
     [InlineData("192.0.2.1:6379=127.0.0.1:1,192.0.2.1:6379=127.0.0.1:2")]
-    public void What_is_no_map_is_refused(string text) => Assert.Throws<FormatException>(() => EndpointMap.Parse(text));
+    public void Malformed_endpoint_map_text_is_rejected(string text)
+        => Assert.Throws<FormatException>(() => EndpointMap.Parse(text));
 }

@@ -15,7 +15,7 @@ public sealed class FailoverObserverTests
     private readonly FakeTimeProvider _clock = new();
 
     [Fact]
-    public async Task The_last_words_on_a_failover_are_no_part_of_the_next_one()
+    public async Task Late_Sentinel_messages_are_not_attributed_to_the_next_failover()
     {
         using var telemetry = new Telemetry();
         var observer = new FailoverObserver(NullLogger.Instance, _clock);
@@ -39,7 +39,7 @@ public sealed class FailoverObserverTests
     }
 
     [Fact]
-    public async Task The_last_failover_is_reported_at_once_and_what_it_cost_when_it_is_over()
+    public async Task Failover_is_reported_immediately_and_its_duration_is_added_when_it_ends()
     {
         var observer = new FailoverObserver(NullLogger.Instance, _clock);
         Assert.Null(observer.Last);

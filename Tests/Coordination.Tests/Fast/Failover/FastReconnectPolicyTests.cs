@@ -19,7 +19,7 @@ public sealed class FastReconnectPolicyTests : IDisposable
     }
 
     [Fact]
-    public void A_TLS_handshake_that_is_under_way_is_given_up_after_five_seconds()
+    public void TLS_handshake_is_abandoned_after_five_seconds()
     {
         var options = Options(ssl: true);
         Begin(options, ConnectionType.None).Dispose();
@@ -30,7 +30,7 @@ public sealed class FastReconnectPolicyTests : IDisposable
     }
 
     [Fact]
-    public void An_attempt_that_failed_is_made_again_whatever_another_connection_does()
+    public void Failed_connection_attempt_is_retried_regardless_of_other_connections()
     {
         var options = Options(ssl: true);
         Begin(options, ConnectionType.Subscription).Dispose();
@@ -40,7 +40,7 @@ public sealed class FastReconnectPolicyTests : IDisposable
     }
 
     [Fact]
-    public void Without_TLS_an_attempt_has_half_a_second()
+    public void Connection_attempt_without_TLS_times_out_after_half_a_second()
     {
         var options = Options(ssl: false);
 
@@ -50,7 +50,7 @@ public sealed class FastReconnectPolicyTests : IDisposable
     }
 
     [Fact]
-    public void What_the_user_does_with_a_socket_is_done_once_however_often_the_options_are_copied()
+    public void User_socket_callback_runs_once_even_if_the_options_are_cloned_repeatedly()
     {
         var calls = 0;
         var options = new ConfigurationOptions { Ssl = true, BeforeSocketConnect = (_, _, _) => calls++ };

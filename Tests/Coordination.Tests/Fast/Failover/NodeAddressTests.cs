@@ -10,7 +10,7 @@ public sealed class NodeAddressTests(RedisFixture redis) : IClassFixture<RedisFi
     [Theory]
     [InlineData("::1")]
     [InlineData("192.0.2.1")]
-    public async Task Name_with_several_addresses_leads_to_the_one_that_listens(string first)
+    public async Task Host_name_with_several_addresses_resolves_to_the_one_that_is_listening(string first)
     {
         var server = (IPEndPoint)RedisConnectionString.Parse(redis.ConnectionString).EndPoints.Single();
 
@@ -19,7 +19,7 @@ public sealed class NodeAddressTests(RedisFixture redis) : IClassFixture<RedisFi
 
     /// <summary>The Sentinels announce host names, which the client resolves again for each connection.</summary>
     [Fact]
-    public async Task Every_connection_of_a_deployment_looks_names_up()
+    public async Task Every_connection_of_a_deployment_resolves_host_names()
     {
         var options = RedisConnectionString.Parse(redis.ConnectionString);
         var port = ((IPEndPoint)options.EndPoints.Single()).Port;
@@ -33,7 +33,7 @@ public sealed class NodeAddressTests(RedisFixture redis) : IClassFixture<RedisFi
     [InlineData("10.0.0.1:7000@17000,redis-1.example", "redis-1.example")]
     [InlineData("10.0.0.1:7000@17000,,shard-id=x", null)]
     [InlineData("10.0.0.1:7000@17000", null)]
-    public void Cluster_node_keeps_its_address_beside_the_name_that_it_announces(string address, string? name)
+    public void Cluster_node_keeps_its_IP_address_as_well_as_its_announced_host_name(string address, string? name)
     {
         var node = ClusterNodeState.Parse($"id {address} master - 0 0 1 connected 0-5460", new DnsEndPoint("seed", 1)).Address!;
 

@@ -16,7 +16,7 @@ public sealed class PromotableReplicasTests
     public PromotableReplicasTests() => _replicas = new(_clock);
 
     [Fact]
-    public void What_two_Sentinels_know_of_different_replicas_adds_up()
+    public void Replicas_reported_by_different_Sentinels_are_combined()
     {
         Heard(1, [InSync("a")]);
         Heard(2, [InSync("b")]);
@@ -26,7 +26,7 @@ public sealed class PromotableReplicasTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void One_that_follows_counts_before_the_Sentinels_have_asked_it_again_and_one_that_does_not_is_not_waited_for(bool wasPrimary)
+    public void Replica_counts_as_soon_as_it_connects_even_before_Sentinels_report_it(bool wasPrimary)
     {
         var (asked, since) = (1000, 2000);
         Heard(1, [InSync("a"), new("b", IsInSync: false, IsOutOfSync: !wasPrimary, asked)]);
@@ -37,7 +37,7 @@ public sealed class PromotableReplicasTests
     [Theory]
     [InlineData(true, 1)]
     [InlineData(false, 2)]
-    public void One_that_followed_and_was_found_without_a_link_since_does_not_count_and_one_that_was_promoted_does(bool isReplica,
+    public void Replica_that_lost_its_link_stops_counting_but_a_promoted_one_still_counts(bool isReplica,
         int expected)
     {
         Heard(1, [InSync("a"), new("b", IsInSync: false, IsOutOfSync: isReplica, AskedAt: 3000)]);
@@ -45,7 +45,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void One_that_followed_and_is_held_for_down_does_not_count()
+    public void Replica_that_Sentinels_report_as_down_is_not_counted()
     {
         Heard(1, [InSync("a")]);
         Heard(2, [InSync("a")]);
@@ -55,14 +55,14 @@ public sealed class PromotableReplicasTests
     [Theory]
     [InlineData("master", 1)]
     [InlineData("master,s_down", 2)]
-    public void One_that_is_set_aside_does_not_count_unless_a_failover_may_be_near(string flags, int expected)
+    public void Excluded_replica_is_counted_only_when_a_failover_may_be_imminent(string flags, int expected)
     {
         Heard(1, [InSync("a"), InSync("b") with { IsExcluded = true }], flags);
         Assert.Equal(expected, _replicas.Of(s_primary, new Dictionary<string, long> { ["a"] = 1, ["b"] = 1 }, majority: 1).Count);
     }
 
     [Fact]
-    public void While_the_primary_is_held_for_down_nobody_is_left_out()
+    public void No_replica_is_dropped_from_the_count_while_the_primary_is_reported_down()
     {
         Heard(1, [InSync("a")]);
         Heard(1, [], flags: "master,s_down");
@@ -70,7 +70,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void Of_a_primary_that_no_Sentinel_has_spoken_of_nothing_is_known()
+    public void Replica_count_is_unknown_for_a_primary_that_no_Sentinel_has_reported()
     {
         Heard(1, [InSync("a")]);
         _replicas.Reset(s_primary);
@@ -78,7 +78,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void What_a_Sentinel_said_that_does_not_count_any_more_does_not_count()
+    public void Reports_from_a_removed_Sentinel_are_ignored()
     {
         Heard(1, [InSync("a"), InSync("lost")]);
         Heard(2, [InSync("a")]);
@@ -87,7 +87,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void To_ask_who_follows_could_add_none_where_all_that_are_listed_are_known_to_follow_and_counted()
+    public void Count_is_complete_when_all_listed_replicas_are_known_to_be_connected()
     {
         Heard(1, [InSync("a"), InSync("b")]);
         Assert.False(_replicas.Of(s_primary, s_none, majority: 1).IsComplete);
@@ -103,7 +103,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void What_was_counted_is_current_until_something_is_heard_or_another_majority_counts()
+    public void Cached_count_is_invalidated_by_a_new_Sentinel_report_or_a_changed_majority()
     {
         Heard(1, [InSync("a")]);
         var count = _replicas.Of(s_primary, Following("a"), majority: 1);
@@ -122,7 +122,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void What_was_counted_by_fresh_answers_is_current_for_as_long_as_they_are_fresh()
+    public void Cached_count_expires_when_the_Sentinel_reports_become_stale()
     {
         Heard(1, [InSync("a"), InSync("b")]);
         Heard(2, [InSync("a")]);

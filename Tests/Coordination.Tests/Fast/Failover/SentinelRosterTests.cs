@@ -12,14 +12,14 @@ public sealed class SentinelRosterTests
     private readonly SentinelRoster _roster = new();
 
     [Fact]
-    public void Before_one_has_answered_nobody_is_a_majority()
+    public void No_majority_exists_before_the_first_Sentinel_replies()
     {
         Assert.Empty(Look(TimeSpan.Zero));
         Assert.Equal(int.MaxValue, _roster.Majority);
     }
 
     [Fact]
-    public void Those_that_only_this_process_does_not_reach_count_for_ever()
+    public void Sentinels_that_only_this_process_cannot_reach_stay_in_the_roster()
     {
         Look(TimeSpan.Zero, "a:bcde");
         Assert.Equal(3, _roster.Majority);
@@ -29,7 +29,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void Those_that_were_replaced_count_until_they_were_unnamed_for_a_while()
+    public void Replaced_Sentinels_are_removed_after_their_peers_stop_listing_them_for_a_while()
     {
         Look(TimeSpan.Zero, "a:bcxyz", "b:acxyz", "c:abxyz", "x:abcyz", "y:abcxz", "z:abcxy");
         Assert.Equal(4, _roster.Majority);
@@ -48,7 +48,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void A_RESET_that_the_others_are_named_after_again_forgets_nobody()
+    public void SENTINEL_RESET_removes_no_Sentinel_that_is_rediscovered_in_time()
     {
         Look(TimeSpan.Zero, "a:bc");
         Assert.Empty(Look(0.5 * s_patience, "a:"));
@@ -58,7 +58,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void While_none_answers_nobody_is_forgotten()
+    public void No_Sentinel_is_removed_while_all_are_unreachable()
     {
         Look(TimeSpan.Zero, "a:bc");
         Look(0.5 * s_patience);
@@ -67,7 +67,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void One_that_started_without_its_file_is_no_majority_of_itself()
+    public void Sentinel_that_restarts_without_its_config_file_is_not_a_majority_by_itself()
     {
         Look(TimeSpan.Zero, "a:bc");
         Look(s_patience, "d:");
@@ -76,7 +76,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void Half_of_those_that_answer_keep_one()
+    public void Sentinel_stays_in_the_roster_while_half_of_the_responding_ones_list_it()
     {
         Look(TimeSpan.Zero, "a:bc", "b:ac");
         Look(s_patience, "a:bc", "b:a");
@@ -84,7 +84,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void Another_one_at_the_same_address_takes_the_place_at_once_when_the_others_know_it()
+    public void New_Sentinel_at_the_same_address_replaces_the_old_one_once_its_peers_list_it()
     {
         var d = View("d:bc");
         Look(TimeSpan.Zero, "a:bc", "b:ac", "c:ab");
@@ -94,7 +94,7 @@ public sealed class SentinelRosterTests
     }
 
     [Fact]
-    public void One_that_is_known_by_a_name_and_by_an_address_counts_once()
+    public void Sentinel_known_by_both_host_name_and_IP_address_is_counted_once()
     {
         _roster.Refresh([(new DnsEndPoint("sentinel", 1), View("a:bc")), (At('a'), View("a:bc"))], TimeSpan.Zero);
         Assert.Equal(2, _roster.Majority);

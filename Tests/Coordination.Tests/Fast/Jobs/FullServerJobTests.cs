@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Jobs;
 public sealed class FullServerJobTests
 {
     [Fact]
-    public async Task Job_that_frees_memory_starts_and_writes()
+    public async Task Cleanup_job_starts_and_writes_even_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -27,7 +27,7 @@ public sealed class FullServerJobTests
     }
 
     [Fact]
-    public async Task Other_job_waits_until_memory_is_free()
+    public async Task Ordinary_job_waits_until_Redis_has_free_memory()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
         await using var scene = new JobScene(own.ConnectionString, "2026-01-01T08:30Z");

@@ -10,7 +10,7 @@ public sealed class LateRetryTests
     [InlineData(MissedOccurrences.Skip, false, 30, true)]
     [InlineData(MissedOccurrences.Skip, true, 3600, true)]
     [InlineData(MissedOccurrences.RunLatest, false, 82 * 3600, true)]
-    public void Job_that_skips_does_not_repeat_an_interrupted_run_days_later(
+    public void Job_that_skips_missed_runs_does_not_retry_an_interrupted_run_days_later(
         MissedOccurrences missed, bool hasCrashed, int secondsLater, bool isRepeated)
     {
         var options = new RecurringJobOptions { Missed = missed, RetryDelay = TimeSpan.Zero };

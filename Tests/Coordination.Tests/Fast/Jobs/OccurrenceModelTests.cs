@@ -5,7 +5,7 @@ public sealed class OccurrenceModelTests : OccurrenceModelTestBase
 {
     /// <summary>These zones have negative summer time, or change at midnight, by 30 minutes or by two hours.</summary>
     [Fact]
-    public void Occurrences_match_the_model_in_unusual_zones()
+    public void Job_schedule_matches_the_reference_model_in_unusual_time_zones()
     {
         string[] zones = ["Europe/Dublin", "Africa/Casablanca", "America/Santiago", "America/Nuuk", "Australia/Lord_Howe", "Antarctica/Troll"];
 

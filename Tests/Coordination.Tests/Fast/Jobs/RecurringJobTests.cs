@@ -62,7 +62,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData("2026-03-28T23:00Z")]
     [InlineData("2026-10-24T22:00Z")]
-    public async Task Each_occurrence_runs_once_on_changing_instances_when_daylight_saving_changes(string start)
+    public async Task Each_occurrence_runs_once_across_instances_when_daylight_saving_changes(string start)
     {
         await using var scene = new JobScene(redis.ConnectionString, start);
         var older = await StartAsync();
@@ -98,7 +98,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Schedule_of_the_remaining_instances_returns_after_a_rollback()
+    public async Task Previous_schedule_is_restored_after_a_deployment_rollback()
     {
         await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T12:00Z");
         var old = await scene.StartAsync("0 2 * * *");
@@ -111,7 +111,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Occurrence_that_a_change_of_the_schedule_drops_is_reported()
+    public async Task Occurrence_dropped_by_a_schedule_change_is_reported()
     {
         await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T01:59Z");
         await (await scene.StartAsync("0 2 * * *")).DisposeAsync();
@@ -132,11 +132,11 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [InlineData("0 2 L * *", "2026-01-31T02:00Z")]
     [InlineData("0 2 * * 5#3", "2026-01-16T02:00Z")]
     [InlineData("0 0 31 2 *", null)]
-    public void Syntax_of_Cronos_is_accepted(string cron, string? next)
+    public void Cronos_cron_syntax_is_accepted(string cron, string? next)
         => Assert.Equal(next is null ? null : At(next), new CronSchedule(cron, "UTC", "report").Next(At("2026-01-01T12:00Z")));
 
     [Fact]
-    public void H_spreads_jobs_and_selects_the_same_time_for_each_job_again()
+    public void Cron_H_field_spreads_jobs_and_gives_each_job_a_stable_time()
     {
         new ServiceCollection().AddRedisCoordinationCore().AddRecurringJob<Job>("report", "H 2 * * *");
 

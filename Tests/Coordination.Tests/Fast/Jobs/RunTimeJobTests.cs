@@ -34,7 +34,7 @@ public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Many_jobs_that_are_due_together_run_once_each_within_the_limit()
+    public async Task Jobs_that_are_due_together_each_run_once_within_the_concurrency_limit()
     {
         var gate = new TaskCompletionSource();
         await using var scene = new JobScene(redis.ConnectionString, Start) { Work = (_, token) => gate.Task.WaitAsync(token) };
@@ -57,7 +57,7 @@ public sealed class RunTimeJobTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task History_keeps_the_last_ten_runs()
+    public async Task Job_history_keeps_the_last_ten_runs()
     {
         await using var scene = new JobScene(redis.ConnectionString, Start);
         await scene.StartAsync("0 * * * *", job => job.Missed = MissedOccurrences.RunAll);

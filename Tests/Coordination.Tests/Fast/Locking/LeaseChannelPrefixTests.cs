@@ -20,7 +20,8 @@ public sealed class LeaseChannelPrefixTests(LeaseChannelPrefixTests.Servers redi
     [InlineData("lease", Prefix, ",channelPrefix=other")]
     [InlineData("shared", Prefix, "")]
     [InlineData("semaphore", Prefix, "")]
-    public async Task A_waiter_is_told_of_the_release(string kind, string waiter, string holder)
+    public async Task Waiter_is_notified_of_a_release_when_a_channel_prefix_is_set(
+        string kind, string waiter, string holder)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString + waiter);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString + holder);
@@ -47,7 +48,7 @@ public sealed class LeaseChannelPrefixTests(LeaseChannelPrefixTests.Servers redi
     }
 
     [Fact]
-    public async Task A_waiter_on_independent_nodes_is_told_of_the_release()
+    public async Task Redlock_waiter_is_notified_of_a_release_when_a_channel_prefix_is_set()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis, o => AddToNodes(o, Prefix));
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);

@@ -9,7 +9,7 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly LeaseOptions s_noWait = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task Many_at_once_take_fewer_commands_than_leases()
+    public async Task Concurrent_acquisitions_are_batched_into_fewer_commands()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync("many:warm"))
@@ -33,7 +33,7 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Of_those_who_want_the_same_lease_at_once_one_gets_it()
+    public async Task Only_one_of_several_concurrent_callers_gets_the_same_lease()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var last = 0L;
@@ -49,7 +49,7 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task One_that_is_refused_fails_alone()
+    public async Task Rejected_acquisition_does_not_fail_the_others_in_its_batch()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.ListRightPushAsync("refused:25:{default}", "not a lease");
@@ -66,7 +66,7 @@ public sealed class LeaseGroupTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task The_server_may_forget_the_script()
+    public async Task Batched_acquisition_works_after_the_script_cache_is_flushed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         for (var round = 0; round < 3; round++)

@@ -33,7 +33,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
 
     [Theory]
     [MemberData(nameof(Refused), DisableDiscoveryEnumeration = true)]
-    public async Task Bad_input_is_refused_with_its_name(string resource, LeaseOptions options, string name)
+    public async Task Error_names_the_invalid_lease_argument(string resource, LeaseOptions options, string name)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var thrown = await Assert.ThrowsAnyAsync<ArgumentException>(() => client.Leases.AcquireAsync(resource, options));
@@ -46,7 +46,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Valid_text_is_its_own_lease_name()
+    public void Valid_text_is_used_unchanged_as_the_lease_name()
     {
         Assert.Equal("job:7", LeaseName.From("job:7"));
         Assert.NotEqual(LeaseName.From(new string('x', 1025)), LeaseName.From(new string('x', 1026)));
@@ -57,7 +57,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
         => Assert.NotEqual(new LeaseKeys("twin").Queue, new LeaseKeys("{twin}").Queue);
 
     [Fact]
-    public async Task Names_of_companions_are_refused_for_every_kind_of_lease()
+    public async Task Names_reserved_for_helper_keys_are_rejected_for_every_lease_type()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var provider in new[] { client.Leases, client.SharedLeases.Shared, client.SharedLeases.Exclusive })
@@ -70,7 +70,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Null_is_refused()
+    public async Task Null_arguments_are_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAsync<ArgumentNullException>(() => client.Leases.AcquireAsync(null!));
@@ -79,7 +79,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     [Theory]
     [InlineData("twin", "{twin}")]
     [InlineData("twi}n", "{twi}n}")]
-    public async Task Names_that_differ_by_their_braces_have_nothing_in_common(string one, string other)
+    public async Task Lease_names_that_differ_only_in_braces_share_no_keys(string one, string other)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync(one);
@@ -102,7 +102,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     [InlineData("Stühle/椅子/🪑")]
     [InlineData("{")]
     [InlineData("}{")]
-    public async Task Any_other_text_is_a_name(string resource)
+    public async Task Any_other_text_is_accepted_as_a_lease_name(string resource)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync(resource))

@@ -9,7 +9,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromSeconds(60), WaitTimeout = TimeSpan.FromSeconds(60) };
 
     [Fact]
-    public async Task It_says_who_holds_a_lease_and_how_many_wait_until_the_last_has_gone()
+    public async Task Inspector_reports_the_holder_and_waiter_count_until_the_lease_is_free()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -59,7 +59,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task A_claim_that_nobody_confirms_is_held_and_does_not_wait()
+    public async Task Inspector_shows_an_unconfirmed_handoff_as_held_and_not_as_waiting()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // Creates the state after a hand-off. The next holder is first in the queue, marked with an asterisk, followed by another waiter.
@@ -74,7 +74,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task What_another_client_has_set_is_shown_as_it_is_and_what_is_no_lease_is_an_error()
+    public async Task Inspector_shows_a_foreign_lock_and_fails_for_a_key_of_the_wrong_type()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var inspector = new LeaseInspector(client.Deployment);

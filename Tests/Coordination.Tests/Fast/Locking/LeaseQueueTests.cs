@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Check_of_a_hand_off_ends_if_the_lease_is_free_and_nobody_waits()
+    public async Task Handoff_check_stops_when_the_lease_is_free_and_has_no_waiters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var script = new LeaseScript(client.Deployment);
@@ -20,7 +20,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public void Waiter_that_is_woken_before_it_sleeps_does_not_sleep()
+    public void Waiter_does_not_miss_a_notification_that_arrives_before_it_starts_waiting()
     {
         var waiter = new LeaseWaiter("woken", [], "owner", s_long);
 
@@ -30,7 +30,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Waiters_of_two_processes_get_the_lease_in_the_order_in_which_they_came()
+    public async Task Waiters_in_two_processes_get_the_lease_in_arrival_order()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -60,7 +60,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_newcomer_does_not_overtake_when_the_lease_is_free_but_somebody_waits(bool fenceIsEvicted)
+    public async Task New_caller_does_not_bypass_the_queue_when_the_lease_is_free(bool fenceIsEvicted)
     {
         var name = $"overtake:{fenceIsEvicted}";
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -86,7 +86,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_lease_is_handed_over_also_when_its_last_token_was_evicted()
+    public async Task Lease_is_handed_off_even_if_its_stored_fencing_token_was_evicted()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -102,7 +102,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_queue_does_not_live_for_ever()
+    public async Task Waiter_queue_has_an_expiry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync("mortal", s_long);
@@ -120,7 +120,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Waiter_that_asks_again_keeps_its_position_and_its_token()
+    public async Task Waiter_that_retries_keeps_its_queue_position_and_its_token()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("again:{default}", "somebody", TimeSpan.FromMinutes(1));
@@ -133,7 +133,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Hand_off_is_marked_until_the_waiter_confirms_it_and_gets_its_whole_TTL()
+    public async Task Handoff_stays_provisional_until_the_waiter_confirms_it_and_gets_the_full_TTL()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (keys, timeout) = (LeaseKeys.Of("marked"), TimeSpan.FromHours(1));

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking;
 public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Renewal_comes_at_a_third_of_the_TTL_and_gives_a_whole_TTL()
+    public async Task Lease_is_renewed_to_its_full_TTL_after_a_third_of_the_TTL()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -28,7 +28,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Without_renewal_it_runs_out_at_its_TTL_by_the_local_clock()
+    public async Task Lease_without_renewal_expires_at_its_TTL_by_the_local_clock()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -47,7 +47,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Lost_is_cancelled_when_somebody_else_has_the_key_and_it_stays_theirs()
+    public async Task LostToken_is_cancelled_when_another_client_takes_over_the_key()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -64,7 +64,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_lease_that_is_held_for_long_does_not_outlive_the_record_of_its_token()
+    public async Task Renewal_keeps_the_stored_fencing_token_from_expiring_before_the_lease()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -85,7 +85,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task The_record_of_the_token_is_never_lowered_for_those_who_queue_have_theirs()
+    public async Task Renewal_never_lowers_the_stored_fencing_token()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -102,7 +102,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_lease_that_is_extended_when_its_renewal_had_given_up_is_renewed_again()
+    public async Task Extending_a_lease_restarts_its_stopped_renewal()
     {
         var clock = new StoppedClock();
         var lease = new StubbornLease(clock);

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking;
 public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_span_has_the_family_in_its_name_and_tells_of_place_and_hand_over()
+    public async Task Lease_span_has_the_resource_family_in_its_name_and_records_queue_and_handoff()
     {
         using var root = new Activity("test").Start();
         using var telemetry = new Telemetry();
@@ -31,7 +31,7 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Hand_overs_waits_and_holds_are_measured_without_the_name()
+    public async Task Lease_metrics_cover_handoffs_waits_and_holds_without_the_resource_name()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -8,7 +8,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task A_waiter_is_woken_by_the_release()
+    public async Task Waiter_is_woken_by_the_release()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var waiter = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -37,7 +37,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Endless_wait_lasts_until_the_lease_is_free()
+    public async Task Infinite_wait_lasts_until_the_lease_is_free()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -57,7 +57,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task The_wait_is_measured_by_the_given_clock()
+    public async Task Wait_timeout_uses_the_injected_clock()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -79,7 +79,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_cancelled_waiter_leaves_neither_key_nor_place_behind()
+    public async Task Cancelled_waiter_leaves_no_key_or_queue_entry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await client.Leases.AcquireAsync("cancelled", s_long);
@@ -96,7 +96,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Cancelled_before_it_begins_it_sends_nothing()
+    public async Task Acquire_sends_nothing_when_its_token_is_already_cancelled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(

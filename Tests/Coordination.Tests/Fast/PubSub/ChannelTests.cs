@@ -11,7 +11,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_message_arrives_with_its_type_and_trace(bool sharded)
+    public async Task Message_arrives_with_its_type_and_trace(bool sharded)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         using var telemetry = new Telemetry();
@@ -36,7 +36,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Prefix_of_a_connection_also_applies_in_transactions(bool sharded)
+    public async Task Channel_prefix_also_applies_to_messages_published_in_transactions(bool sharded)
     {
         var name = $"prefixed:{sharded}";
         var (listener, other) = (new Listener(), new Listener());
@@ -55,7 +55,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public async Task What_a_slow_handler_cannot_take_is_dropped_and_counted_in_its_place()
+    public async Task Messages_dropped_for_a_slow_handler_are_reported_as_a_gap_with_their_count()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestChannel(client.Deployment, "slow", capacity: 3);
@@ -84,7 +84,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public void A_gap_does_not_take_the_place_of_a_message()
+    public void Gap_marker_does_not_use_up_buffer_capacity()
     {
         var buffer = new ChannelBuffer(capacity: 1);
         buffer.AddGap(ChannelGapReason.Interrupted, 0);
@@ -94,7 +94,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public async Task What_cannot_be_read_or_handled_holds_up_nothing_and_a_disposed_subscription_is_silent()
+    public async Task Bad_messages_do_not_block_a_subscription_and_disposal_stops_delivery()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestChannel(client.Deployment, "odd");
@@ -118,7 +118,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public async Task Absurd_input_is_refused()
+    public async Task Invalid_channel_arguments_are_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await Assert.ThrowsAsync<InvalidOperationException>(() => new TestChannel(client.Deployment, " ").SendAsync(new Said("x")));

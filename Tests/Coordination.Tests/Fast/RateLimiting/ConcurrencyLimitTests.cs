@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Fast.RateLimiting;
 public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimitTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Never_more_than_the_limit_at_the_same_time_under_contention_with_weights()
+    public async Task Weighted_permits_never_exceed_the_concurrency_limit_under_contention()
     {
         const int Limit = 7;
         var clients = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => TestClient.ConnectAsync(redis.ConnectionString)));
@@ -36,7 +36,7 @@ public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimit
     }
 
     [Fact]
-    public async Task A_lease_says_what_is_left_and_gives_its_permits_back_once()
+    public async Task Lease_reports_the_remaining_permits_and_returns_its_own_only_once()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(Limited("told", 5), "x");
@@ -64,7 +64,7 @@ public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimit
     }
 
     [Fact]
-    public async Task A_permit_that_comes_free_wakes_the_next_by_message_in_the_order_of_arrival()
+    public async Task Released_permit_wakes_the_next_waiter_in_arrival_order()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -93,7 +93,7 @@ public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimit
     }
 
     [Fact]
-    public async Task Waiter_that_wants_more_than_a_lowered_limit_does_not_hold_up_the_queue()
+    public async Task Waiter_that_needs_more_than_a_lowered_limit_does_not_block_the_queue()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var old = client.Limiters.Create(Limited("lowered", 3, 3), "x");

@@ -20,7 +20,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     public async Task DisposeAsync() => await _client!.DisposeAsync();
 
     [Fact]
-    public void A_token_bucket_permits_exactly_what_no_interval_forbids()
+    public void Token_bucket_matches_the_reference_model()
         => Check.One(s_config, Prop.ForAll(Buckets(), bucket =>
         {
             var (limit, calls) = bucket;
@@ -68,7 +68,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
         }));
 
     [Fact]
-    public void A_fixed_window_permits_its_limit_and_the_next_begins_with_its_first_permit()
+    public void Fixed_window_grants_its_limit_and_the_next_window_starts_on_first_use()
         => Check.One(s_config, Prop.ForAll(Windows(), window =>
         {
             var (permitLimit, length, _, calls) = window;
@@ -94,7 +94,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
         }));
 
     [Fact]
-    public void A_sliding_window_never_permits_more_than_its_limit_and_is_late_by_a_segment_at_most()
+    public void Sliding_window_never_exceeds_its_limit_and_lags_by_at_most_one_segment()
         => Check.One(s_config, Prop.ForAll(Windows(), window =>
         {
             var (permitLimit, length, segments, calls) = window;
@@ -129,7 +129,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
         }));
 
     [Fact]
-    public void Callers_that_take_all_they_can_get_98_percent_of_a_sliding_window()
+    public void Greedy_callers_get_98_percent_of_a_sliding_window_limit()
     {
         var limit = new SlidingWindowLimit { Policy = "greedy", PermitLimit = 37, Window = TimeSpan.FromSeconds(10) };
         var clock = Clock(limit);
@@ -148,7 +148,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     [InlineData(-3_600_000_000)]
     [InlineData(-5_000_000)]
     [InlineData(-40_000)]
-    public void A_clock_that_is_set_back_gives_no_more_and_heals_within_a_window(long skew)
+    public void Setting_the_clock_back_grants_no_extra_permits_and_recovers_within_a_window(long skew)
     {
         TimedRateLimit[] limits =
         [
@@ -168,7 +168,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void A_clock_that_is_set_forward_gives_at_most_one_limit_more()
+    public void Setting_the_clock_forward_grants_at_most_one_extra_limit_of_permits()
     {
         TimedRateLimit[] limits =
         [
@@ -186,7 +186,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void A_reservation_is_given_back_when_nobody_has_reserved_behind_it()
+    public void Reservation_can_be_returned_only_if_no_later_reservation_exists()
     {
         var clock = Clock(new TokenBucketLimit { Policy = "reserved", TokenLimit = 2, TokensPerPeriod = 1 });
         Assert.Equal(1, clock.Ask(Start, 2).Outcome);
@@ -204,7 +204,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Permits_of_a_window_that_nobody_used_go_back_to_it_as_long_as_it_lasts()
+    public void Unused_permits_can_be_returned_until_their_window_ends()
     {
         TimedRateLimit[] limits =
         [
@@ -223,7 +223,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Permits_that_return_within_their_segment_do_not_expire_a_second_time()
+    public void Permits_returned_within_their_segment_are_not_credited_twice()
     {
         var clock = Clock(new SlidingWindowLimit { Policy = "segment", PermitLimit = 10, Window = TimeSpan.FromSeconds(1) });
         clock.Ask(Start, -3, clock.Ask(Start, 7).Ticket);
@@ -242,7 +242,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Rejected_caller_retries_when_another_process_has_returned_its_extra_permits()
+    public void Rejected_caller_succeeds_after_another_process_returns_its_unused_permits()
     {
         TimedRateLimit[] limits =
         [

@@ -47,7 +47,7 @@ public sealed class LimitOptionsTests(RedisFixture redis) : IClassFixture<RedisF
 
     [Theory]
     [MemberData(nameof(Absurd), DisableDiscoveryEnumeration = true)]
-    public async Task An_option_out_of_range_is_refused_by_its_name(string option, RedisRateLimit limit)
+    public async Task Error_names_the_option_that_is_out_of_range(string option, RedisRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var e = Assert.ThrowsAny<ArgumentException>(() => client.Limiters.Create(limit, "x"));
@@ -57,7 +57,7 @@ public sealed class LimitOptionsTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task The_largest_limits_work()
+    public async Task Maximum_limit_values_are_supported()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         RedisRateLimit[] limits =
@@ -84,7 +84,7 @@ public sealed class LimitOptionsTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Limiters_that_are_disposed_make_no_more()
+    public async Task Disposed_factory_creates_no_more_limiters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Limiters.DisposeAsync();

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.RateLimiting;
 public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Corrupt_key_fails_only_its_own_call_in_a_group()
+    public async Task Corrupt_key_fails_only_its_own_call_in_a_batch()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var limit = new FixedWindowLimit { Policy = "corrupt", PermitLimit = 10, Window = TimeSpan.FromHours(1) };
@@ -29,7 +29,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task None_tells_whether_there_are_some_and_takes_nothing(TimedRateLimit limit)
+    public async Task Acquiring_zero_permits_reports_availability_and_consumes_nothing(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(limit.Patient(), "none");
@@ -44,7 +44,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task AttemptAcquire_takes_nothing_and_a_flood_of_refusals_hardly_reaches_Redis(TimedRateLimit limit)
+    public async Task AttemptAcquire_consumes_nothing_and_repeated_rejections_are_cached_locally(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // The clock is frozen, so the limiter's cached rejection never expires.
@@ -64,7 +64,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task More_than_the_limit_ever_gives_is_an_error_of_the_caller()
+    public async Task Requesting_more_permits_than_the_limit_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(new FixedWindowLimit { Policy = "too-many", PermitLimit = 5, Window = s_run }, "x");
@@ -73,7 +73,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task Who_was_cancelled_before_takes_nothing()
+    public async Task Already_cancelled_call_consumes_no_permits()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(new FixedWindowLimit { Policy = "cancelled", PermitLimit = 5, Window = s_run }, "x");

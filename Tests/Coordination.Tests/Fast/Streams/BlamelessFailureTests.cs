@@ -19,7 +19,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Outage_of_Redis_in_a_handler_does_not_count()
+    public async Task Redis_outage_in_a_handler_does_not_count_as_a_failed_attempt()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{inside}", 0, 1);
@@ -35,7 +35,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Shutdown_that_cancels_a_handler_does_not_count()
+    public async Task Shutdown_that_cancels_a_handler_does_not_count_as_a_failed_attempt()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{deployed}", 0, 1);

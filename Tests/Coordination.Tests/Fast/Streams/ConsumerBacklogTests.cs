@@ -13,7 +13,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Full_server_is_drained(int partitions)
+    public async Task Backlog_drains_when_Redis_is_out_of_memory(int partitions)
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -41,15 +41,15 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     [Theory]
     [InlineData(2, null)]
     [InlineData(null, 100.0)]
-    public Task Full_server_is_drained_by_a_group_with_a_limit(int? concurrency, double? rate)
+    public Task Backlog_drains_when_Redis_is_out_of_memory_and_the_group_has_a_limit(int? concurrency, double? rate)
         => DrainAsync(new() { Group = "g", MaxGroupConcurrency = concurrency, MaxGroupRate = rate }, _ => Task.CompletedTask);
 
     [Fact]
-    public Task Full_server_is_drained_by_a_handler_that_writes_a_new_type()
+    public Task Backlog_drains_when_Redis_is_out_of_memory_and_the_handler_writes_a_new_type()
         => DrainAsync(new() { Group = "g" }, context => context.CommitAsync(tx => tx.Set("a", new Numbered(1))));
 
     [Fact]
-    public Task Full_server_is_drained_by_a_handler_whose_transaction_needs_a_lock()
+    public Task Backlog_drains_when_Redis_is_out_of_memory_and_the_handler_needs_a_lock()
         => DrainAsync(new() { Group = "g" }, context => context.CommitAsync(tx => tx.Delete<Numbered>("a"), new() { Locks = ["lock:a"] }));
 
     [Fact]
@@ -115,7 +115,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Event_that_waits_for_its_acknowledgement_keeps_no_payload()
+    public async Task Handled_event_frees_its_payload_while_awaiting_acknowledgement()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{unacknowledged}");

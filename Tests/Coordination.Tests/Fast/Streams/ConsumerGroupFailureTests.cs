@@ -23,7 +23,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Redis_counts_real_deliveries_and_a_finished_event_leaves_no_record(bool succeeds)
+    public async Task Delivery_count_in_Redis_is_accurate_and_a_finished_event_leaves_no_state(bool succeeds)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var stream = $"{{counted-{succeeds}}}";
@@ -48,7 +48,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task Events_that_were_read_again_and_again_and_never_begun_are_handled()
+    public async Task Events_that_were_read_repeatedly_but_never_started_are_still_handled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{neighbours}", 0, 5);
@@ -85,7 +85,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
 
     [Theory]
     [MemberData(nameof(Undecodable), DisableDiscoveryEnumeration = true)]
-    public async Task What_is_not_an_event_of_the_topic_goes_to_the_dead_letters_and_those_behind_it_go_on(
+    public async Task Undecodable_entry_becomes_a_dead_letter_without_blocking_later_events(
         string name, NameValueEntry[] fields, string reason)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -111,7 +111,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task A_missing_required_property_is_undecodable()
+    public async Task Event_without_a_required_property_cannot_be_decoded()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StreamAddAsync("{required}", [new("schema_version", 1), new("text", "x")]);

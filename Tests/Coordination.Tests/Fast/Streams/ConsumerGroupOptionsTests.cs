@@ -39,7 +39,7 @@ public sealed class ConsumerGroupOptionsTests(RedisFixture redis) : IClassFixtur
 
     [Theory]
     [MemberData(nameof(Refused), DisableDiscoveryEnumeration = true)]
-    public async Task Bad_options_are_refused_with_their_name(string name, Action<ConsumerGroupOptions> spoil)
+    public async Task Error_names_the_invalid_option(string name, Action<ConsumerGroupOptions> spoil)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var options = new ConsumerGroupOptions { Group = "g" };

@@ -15,7 +15,7 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Consumer_reads_ahead_a_few_megabytes(bool ordered)
+    public async Task Consumer_reads_ahead_only_a_few_megabytes(bool ordered)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (stream, text) = ($"{{large:{ordered}}}", new string('x', Size));

@@ -19,7 +19,8 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     [InlineData("{order}-2", 12101, 1, 5)]
     [InlineData("naïve ☕", 42128, 0, 0)]
     [InlineData("01890a5d-ac96-774b-bcce-b302099a8057", 17662, 2, 14)]
-    public void The_partition_of_a_key_is_its_crc16_modulo_their_number(string key, int crc, int ofFour, int ofSixteen)
+    public void Partition_is_the_CRC16_of_the_key_modulo_the_partition_count(
+        string key, int crc, int ofFour, int ofSixteen)
     {
         Assert.Equal(crc, AspireRedis.Coordination.Connection.KeySlot.Crc16(System.Text.Encoding.UTF8.GetBytes(key)));
         Assert.Equal(ofFour, new Partitions("p", 4).NumberOf(key));
@@ -28,7 +29,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Everything_of_a_partition_has_its_hash_tag_and_follows_its_key()
+    public async Task All_keys_of_a_partition_share_its_hash_tag()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -61,7 +62,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Other_partitions_are_refused_and_the_error_names_both()
+    public async Task Mismatched_partition_count_is_rejected_and_the_error_names_both_counts()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("fixed", 4), new Numbered(1));
@@ -82,7 +83,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task A_stream_that_has_no_partitions_is_not_divided()
+    public async Task Existing_unpartitioned_stream_cannot_be_partitioned()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("undivided"), new Numbered(1));
@@ -93,7 +94,7 @@ public sealed class PartitionedTopicTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public void What_has_no_meaning_is_refused()
+    public void Invalid_partition_settings_are_rejected()
     {
         Assert.Throws<ArgumentException>(() => new Partitions("a{b", 4));
         Assert.Throws<ArgumentOutOfRangeException>(() => new Partitions("a", 0));

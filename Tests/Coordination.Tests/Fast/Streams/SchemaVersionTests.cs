@@ -7,7 +7,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     private static readonly string[] s_all = ["Ada Lovelace", "Alan Turing", "Grace Hopper"];
 
     [Fact]
-    public async Task A_journal_of_several_versions_is_read_by_today_s_topic()
+    public async Task Current_topic_reads_events_of_several_schema_versions()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(First("{journal}"), new Named("Ada Lovelace"));
@@ -22,7 +22,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     }
 
     [Fact]
-    public async Task What_cannot_be_upcast_goes_to_the_dead_letters()
+    public async Task Event_that_cannot_be_upcast_becomes_a_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(First("{incurable}"), new Named("Plato"));
@@ -37,7 +37,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     }
 
     [Fact]
-    public void Conversions_must_be_of_earlier_and_different_versions()
+    public void Upcasts_must_be_for_distinct_earlier_versions()
     {
         Assert.Throws<InvalidOperationException>(() => Second("k").With(events => events.Upcast<Named>(2, v => new("", v.Name))));
         Assert.Throws<ArgumentException>(() => Second("k").With(events => events.Upcast<Named>(1, v => new("", v.Name))));

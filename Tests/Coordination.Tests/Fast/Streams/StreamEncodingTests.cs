@@ -36,7 +36,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     };
 
     [Fact]
-    public async Task An_event_of_every_kind_of_property_comes_back_as_it_was()
+    public async Task Event_with_every_property_type_survives_a_round_trip()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = EverythingJson.Topic("{round-trip}");
@@ -56,7 +56,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Fields_can_be_read_without_the_library()
+    public async Task Entry_fields_are_readable_without_the_library()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(EverythingJson.Topic("{readable}"), s_event, "event-1");
@@ -83,7 +83,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task An_entry_added_by_hand_needs_only_the_schema_version()
+    public async Task Entry_added_by_hand_needs_only_the_schema_version()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{by-hand}");
@@ -112,7 +112,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Too_many_events_an_empty_id_and_an_endless_delay_are_rejected()
+    public async Task Too_many_events_or_an_empty_id_or_an_infinite_delay_are_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{rejected}");
@@ -126,7 +126,7 @@ public sealed class StreamEncodingTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public void Event_types_that_cannot_be_stored_are_refused()
+    public void Event_types_that_cannot_be_stored_are_rejected()
     {
         Assert.Throws<ArgumentException>(() => new TestTopic<Clashing>("k", json: EverythingJson.Default.Options));
         Assert.Throws<ArgumentException>(() => new TestTopic<List<int>>("k", events => events.Name = "e"));

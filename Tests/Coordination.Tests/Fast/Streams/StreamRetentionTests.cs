@@ -54,7 +54,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Host_removes_old_events_and_dead_letters_only_from_streams_that_it_owns()
+    public async Task Host_trims_events_and_dead_letters_only_in_streams_that_it_owns()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var hourAgo = DateTimeOffset.UtcNow.AddHours(-1).ToUnixTimeMilliseconds();
@@ -86,7 +86,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task A_new_group_replays_from_a_time_or_an_entry()
+    public async Task New_group_replays_from_a_time_or_an_entry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;
@@ -118,7 +118,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task The_options_say_where_a_new_group_starts()
+    public async Task Options_set_the_start_position_of_a_new_group()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{late}", 0, 5);
@@ -133,7 +133,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task A_stream_can_be_a_queue_whose_entries_go_when_every_group_has_handled_them()
+    public async Task Queue_mode_deletes_entries_after_every_group_has_handled_them()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;
@@ -159,14 +159,14 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     [InlineData("1-")]
     [InlineData("1-x")]
     [InlineData("99999999999999999999-0")]
-    public void What_is_not_an_entry_id_is_refused(string id)
+    public void Malformed_entry_id_is_rejected(string id)
     {
         Assert.False(StreamEntryId.IsValid(id));
         Assert.Throws<ArgumentException>("entryId", () => StartPosition.From(id));
     }
 
     [Fact]
-    public void A_position_is_the_id_before_it()
+    public void Start_position_maps_to_the_preceding_entry_id()
     {
         Assert.Equal("0-0", StartPosition.Beginning.AfterId);
         Assert.Equal("$", StartPosition.End.AfterId);

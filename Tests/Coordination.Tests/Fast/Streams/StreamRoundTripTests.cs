@@ -16,7 +16,7 @@ public sealed class StreamRoundTripTests
         " 5 ", "EUR", "DarkBlue"];
 
     [Fact]
-    public void Any_event_comes_back_as_it_was()
+    public void Random_events_survive_a_round_trip()
         => Check.QuickThrowOnFailure(Prop.ForAll(Odds().ToArbitrary(), value => Equal(value, OddJson.Default.Odd)));
 
     public static TheoryData<string, Odd> Known => new()
@@ -39,14 +39,14 @@ public sealed class StreamRoundTripTests
 
     [Theory]
     [MemberData(nameof(Known), DisableDiscoveryEnumeration = true)]
-    public void What_used_to_change_does_not(string what, Odd value)
+    public void Edge_case_values_survive_a_round_trip(string what, Odd value)
     {
         Assert.NotEmpty(what);
         Assert.True(Equal(value, OddJson.Default.Odd), what);
     }
 
     [Fact]
-    public void So_does_an_event_of_a_derived_type_a_dictionary_and_a_node()
+    public void Derived_types_dictionaries_and_JSON_nodes_survive_a_round_trip()
     {
         Assert.True(Equal<Shape>(new Circle("c", 1.5, null), OddJson.Default.Shape));
         Assert.True(Equal<Shape>(new Square("s", 2), OddJson.Default.Shape));
@@ -55,7 +55,7 @@ public sealed class StreamRoundTripTests
     }
 
     [Fact]
-    public void Readable_fields_are_enough_where_they_tell_the_value()
+    public void Extra_JSON_is_stored_only_for_values_that_plain_fields_cannot_represent()
     {
         Assert.DoesNotContain("event_json", Fields(Topic(EverythingJson.Default.Line),
             new Line("xyz123", 2, 49.90m)).Keys);
@@ -65,7 +65,7 @@ public sealed class StreamRoundTripTests
     }
 
     [Fact]
-    public void Entry_is_read_from_its_readable_fields_unless_a_property_is_missing()
+    public void Entry_is_decoded_from_its_plain_fields_unless_a_property_is_missing()
     {
         var topic = Topic(EverythingJson.Default.Line);
         NameValueEntry[] fields = [new("event_type", "line"), new("schema_version", 1), new("sku", "xyz123"), new("quantity", 2)];

@@ -40,7 +40,7 @@ public sealed class StreamTracingTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task A_failed_handling_is_a_failed_span_of_the_same_trace()
+    public async Task Handler_failure_is_recorded_as_a_failed_span_in_the_same_trace()
     {
         var ended = new ConcurrentQueue<Activity>();
         using var listener = Listen(ended);
@@ -59,7 +59,7 @@ public sealed class StreamTracingTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Without_a_span_of_its_own_the_producer_passes_on_the_caller_s_context()
+    public async Task Producer_without_its_own_span_propagates_the_trace_context_of_the_caller()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         using var request = new Activity("request");

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Streams;
 public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task An_entry_with_thousands_of_fields_goes_to_the_dead_letters_with_all_of_them_and_back()
+    public async Task Entry_with_thousands_of_fields_is_dead_lettered_and_requeued_intact()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -43,7 +43,7 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task Requeued_entry_keeps_its_readable_fields_and_names_its_group_once()
+    public async Task Requeued_entry_keeps_its_plain_fields_and_has_a_single_group_field()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var id = await client.Database.StreamAddAsync("{narrow}:dead", "dead_group", "g");
@@ -55,7 +55,7 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task An_event_with_thousands_of_properties_can_be_appended_by_scripts()
+    public async Task Event_with_thousands_of_properties_can_be_appended_by_scripts()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestTopic<Dictionary<string, int>>("{large}", events => events.Name = "large");

@@ -8,7 +8,7 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     private readonly string _name = $"t{Guid.NewGuid():N}";
 
     [Fact]
-    public async Task Function_that_throws_fails_its_span()
+    public async Task Span_is_marked_as_failed_when_the_transaction_throws()
     {
         await using var host = await StartAsync();
         using var root = new Activity("test").Start();
@@ -20,7 +20,7 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Span_names_the_record_types_or_else_the_streams()
+    public async Task Span_is_named_after_its_record_types_or_else_its_streams()
     {
         await using var host = await StartAsync();
         using var root = new Activity("test").Start();
@@ -45,7 +45,7 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Event_of_a_run_that_was_repeated_is_not_exported()
+    public async Task Event_span_of_a_discarded_transaction_attempt_is_not_exported()
     {
         await using var host = await StartAsync();
         await using var other = await StartAsync();

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFixture>
 {
     [Fact]
-    public async Task A_service_on_a_cluster_is_healthy_and_degraded_without_a_replica_and_without_a_shard()
+    public async Task Cluster_health_is_degraded_when_a_replica_or_a_shard_is_missing()
     {
         await using var app = await StartAsync();
         await using (await app.Services.GetRequiredService<ILeaseProvider>().AcquireAsync("client"))
@@ -26,7 +26,7 @@ public sealed class ClusterTests(ClusterFixture redis) : IClassFixture<ClusterFi
     }
 
     [Fact]
-    public async Task A_process_in_a_region_is_refused_with_the_reason()
+    public async Task Regions_on_a_cluster_are_rejected_with_an_explanation()
     {
         var builder = WebApplication.CreateBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class ConnectionTests : ConnectionTestBase
 {
     [Fact]
-    public async Task A_server_that_is_no_primary_is_unhealthy()
+    public async Task Server_that_is_not_a_primary_is_unhealthy()
     {
         await using var servers = await OwnServers.StartAsync();
         using var host = await StartAsync(("ConnectionStrings:redis", servers.ConnectionString));
@@ -24,7 +24,7 @@ public sealed class ConnectionTests : ConnectionTestBase
     }
 
     [Fact]
-    public async Task The_host_starts_without_Redis_and_finds_it_when_it_comes()
+    public async Task Host_starts_without_Redis_and_connects_when_it_becomes_available()
     {
         await using var servers = await OwnServers.StartAsync();
         await servers.Server.StopAsync();
@@ -44,7 +44,7 @@ public sealed class ConnectionTests : ConnectionTestBase
     }
 
     [Fact]
-    public async Task The_host_starts_without_Sentinels_and_says_that_there_is_no_connection()
+    public async Task Host_starts_without_Sentinels_and_reports_that_it_is_not_connected()
     {
         var nobody = $"127.0.0.1:{PortAllocator.Next()},serviceName=shop,connectTimeout=200,connectRetry=1";
 

@@ -14,7 +14,8 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData("lag", "Consumer:Health:MaxLag", "4", "is 5 entries behind")]
     [InlineData("age", "Consumer:Health:MaxPendingAge", "00:00:00.001", "has had a pending entry")]
     [InlineData("silence", "Consumer:Health:MaxSilence", "00:00:00.001", "No consumer of group g of silence has read entries")]
-    public async Task A_group_that_is_behind_its_limit_degrades_the_service(string stream, string limit, string value, string complaint)
+    public async Task Health_is_degraded_when_consumer_lag_exceeds_the_limit(
+        string stream, string limit, string value, string complaint)
     {
         await using var app = await ConnectAsync(stream, (limit, value));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -31,7 +32,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task A_dead_letter_degrades_the_service_unless_the_limit_is_higher()
+    public async Task Health_is_degraded_by_a_dead_letter_unless_the_limit_allows_it()
     {
         await using var strict = await ConnectAsync("dead");
         await using var tolerant = await ConnectAsync("dead", ("Consumer:Health:MaxDeadLetters", "1"));
@@ -48,7 +49,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Of_a_topic_with_partitions_the_sum_counts()
+    public async Task Health_check_sums_over_all_partitions_of_a_topic()
     {
         var topic = Numbered.Topic("parts", 2);
         await using var app = await ConnectAsync(topic, ("Consumer:Health:MaxLag", "9"));
@@ -66,7 +67,7 @@ public sealed class ConsumerHealthTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Within_the_default_limits_it_is_healthy_and_an_unknown_lag_is_called_so()
+    public async Task Group_within_default_limits_is_healthy_and_unknown_lag_is_reported_as_unknown()
     {
         await using var app = await ConnectAsync("sound");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

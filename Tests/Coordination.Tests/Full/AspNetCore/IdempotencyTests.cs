@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(redis), IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Key_of_a_refusal_counts_as_new_after_its_own_period()
+    public async Task Idempotency_key_of_a_rejected_request_is_reusable_after_its_retention_period()
     {
         Assert.Equal("1", (await PostAsync("/refuse")).Body);
 

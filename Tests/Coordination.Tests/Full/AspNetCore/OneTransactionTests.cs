@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class OneTransactionTests
 {
     [Fact]
-    public async Task Endpoint_of_the_README_takes_three_round_trips_and_one_WAIT()
+    public async Task README_endpoint_takes_three_round_trips_and_one_WAIT()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         using var proxy = new FaultyProxy(own.ConnectionString);

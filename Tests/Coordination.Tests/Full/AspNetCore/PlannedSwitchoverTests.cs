@@ -16,7 +16,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis) : IClassFixtur
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task A_planned_switchover_is_no_reason_for_a_warning()
+    public async Task Planned_switchover_logs_no_warning()
     {
         using var log = new LogLines();
         var builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings());

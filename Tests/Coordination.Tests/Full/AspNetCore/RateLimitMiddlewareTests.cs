@@ -35,7 +35,8 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
 
     [Theory]
     [MemberData(nameof(Limits), DisableDiscoveryEnumeration = true)]
-    public async Task Request_counts_once_in_a_local_limit_before_a_shared_one(RedisRateLimit limit, bool isChained)
+    public async Task Request_counts_once_against_a_local_limit_that_precedes_a_shared_limit(
+        RedisRateLimit limit, bool isChained)
     {
         await using var app = await StartAsync((options, limiters) =>
         {
@@ -56,7 +57,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
     }
 
     [Fact]
-    public async Task Refused_request_has_the_fields_of_a_policy_once()
+    public async Task Rejected_request_has_each_rate_limit_header_once()
     {
         var limit = new FixedWindowLimit { Policy = "once", PermitLimit = 1, Window = s_hour }.Patient();
         await using var app = await StartAsync((options, limiters) =>

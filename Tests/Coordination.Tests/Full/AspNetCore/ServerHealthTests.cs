@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class ServerHealthTests
 {
     [Fact]
-    public async Task What_a_primary_needs_degrades_the_service_and_never_ends_it()
+    public async Task Resource_problems_on_the_primary_degrade_health_but_never_make_it_unhealthy()
     {
         DiskLimit.PrepareForChildren();
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
@@ -75,7 +75,7 @@ public sealed class ServerHealthTests
     }
 
     [Fact]
-    public async Task A_share_that_is_none_ends_the_start()
+    public async Task Memory_threshold_outside_the_valid_range_fails_startup()
     {
         var e = await Assert.ThrowsAsync<OptionsValidationException>(() => StartAsync("127.0.0.1:1", ("Redis:Health:MaxMemory", "80")));
 

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Second_deployment_has_keyed_services_consumers_and_health_checks_of_its_own()
+    public async Task Second_deployment_has_its_own_keyed_services_consumers_and_health_checks()
     {
         await using var own = await OwnServers.StartAsync();
         var builder = Host.CreateEmptyApplicationBuilder(null);
@@ -57,7 +57,7 @@ public sealed class SeveralDeploymentsTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Connection_that_the_application_registers_is_not_used()
+    public async Task Library_does_not_use_a_connection_registered_by_the_application()
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;

@@ -11,7 +11,7 @@ public sealed class StartTests
     private const int Many = 30;
 
     [Fact]
-    public async Task Outage_does_not_delay_the_health_check_once_for_each_group()
+    public async Task Health_check_delay_during_an_outage_does_not_grow_with_the_number_of_groups()
     {
         await using var host = await TestHost.StartAsync($"127.0.0.1:{PortAllocator.Next()}",
             redis => Enumerable.Range(0, Many).ToList().ForEach(number => redis.AddHandler<Numbered, Idle>($"g{number}")));
@@ -22,7 +22,7 @@ public sealed class StartTests
     }
 
     [Fact]
-    public async Task Outage_does_not_delay_the_start_once_for_each_handler()
+    public async Task Startup_delay_during_an_outage_does_not_grow_with_the_number_of_handlers()
     {
         await using var host = await TestHost.StartAsync($"127.0.0.1:{PortAllocator.Next()}",
             redis => Enumerable.Range(0, Many).ToList().ForEach(_ => redis.AddChannelHandler<Numbered, Idle>()))
@@ -32,7 +32,7 @@ public sealed class StartTests
     }
 
     [ProgramFact(RequiredProgram.Python)]
-    public async Task Warning_at_the_start_names_a_wrong_password()
+    public async Task Startup_warning_reports_a_wrong_password()
     {
         await using var redis = await ManagedRedis.StartAsync("tokens");
 
@@ -42,7 +42,7 @@ public sealed class StartTests
     }
 
     [ProgramFact(RequiredProgram.Python)]
-    public async Task Database_number_for_a_detected_cluster_ends_the_start()
+    public async Task Startup_fails_when_a_database_number_is_set_for_a_cluster()
     {
         await using var redis = await ManagedRedis.StartAsync("elasticache-serverless");
 
@@ -52,7 +52,7 @@ public sealed class StartTests
     }
 
     [Fact]
-    public async Task Database_that_does_not_exist_ends_the_start()
+    public async Task Startup_fails_when_the_database_does_not_exist()
     {
         await using var own = await OwnServers.StartAsync();
 

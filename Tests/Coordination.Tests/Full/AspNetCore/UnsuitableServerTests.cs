@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Full.AspNetCore;
 public sealed class UnsuitableServerTests
 {
     [Fact]
-    public async Task Server_without_append_only_file_is_named_although_it_starts_late()
+    public async Task Server_without_an_append_only_file_is_reported_even_if_it_starts_late()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.Rdb });
         own.Server.Kill();

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Cluster;
 public sealed class ClusterChannelTests(ClusterFixture redis)
 {
     [Fact]
-    public async Task A_subscription_to_a_sharded_channel_goes_where_its_slot_goes_and_tells_of_the_gap()
+    public async Task Sharded_subscription_follows_its_slot_and_reports_the_gap()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -43,7 +43,7 @@ public sealed class ClusterChannelTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Who_subscribes_while_a_slot_has_just_moved_is_subscribed_where_it_is()
+    public async Task Subscribing_right_after_a_slot_move_reaches_the_new_owner()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var tag = Tags.Of(redis.Cluster, redis.Cluster.Topology.Primaries[1], number: 1);

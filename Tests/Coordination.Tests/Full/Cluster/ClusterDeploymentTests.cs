@@ -12,7 +12,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task Every_key_goes_to_its_shard_from_a_single_address()
+    public async Task Client_with_one_seed_address_routes_every_key_to_its_shard()
     {
         // The address of a single node is enough, even if the node is a replica.
         var options = RedisConnectionString.Parse(redis.ConnectionString);
@@ -35,7 +35,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Keys_of_several_slots_are_refused_before_anything_is_sent()
+    public async Task Keys_of_several_slots_are_rejected_before_anything_is_sent()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -69,7 +69,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Level_Fsync_is_given_or_refused_by_what_the_servers_can()
+    public async Task Fsync_durability_is_accepted_only_if_the_servers_support_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -82,7 +82,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_rate_limit_is_shared_by_two_processes_at_every_shard()
+    public async Task Rate_limit_is_shared_by_two_processes_on_every_shard()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -100,7 +100,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_host_has_the_services_and_regions_are_refused_with_the_reason()
+    public async Task Host_on_a_cluster_registers_its_services_and_rejects_regions()
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
@@ -124,7 +124,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_user_with_the_rights_that_the_documents_name_takes_and_waits_for_leases()
+    public async Task User_with_the_documented_permissions_can_acquire_and_wait_for_leases()
     {
         // The fewest permissions with which leases work in a cluster.
         const string Rights = "on >secret resetkeys ~acl:* resetchannels &lease-wake:* -@all +hello +auth +ping +echo +select +client|id"
@@ -153,11 +153,11 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     [InlineData("127.0.0.1:1,topology=cluster,defaultDatabase=1")]
     [InlineData("127.0.0.1:1,topology=sentinel")]
     [InlineData("topology=cluster")]
-    public async Task What_is_no_cluster_is_refused(string connectionString)
+    public async Task Invalid_cluster_connection_settings_are_rejected(string connectionString)
         => await Assert.ThrowsAsync<ArgumentException>(() => RedisDeployment.ConnectAsync(connectionString));
 
     [Fact]
-    public async Task Without_a_node_that_answers_commands_fail_at_once_and_say_why()
+    public async Task Commands_fail_immediately_with_a_reason_when_no_node_is_reachable()
     {
         await using var deployment = await RedisDeployment.ConnectAsync("127.0.0.1:1,topology=cluster,connectTimeout=100");
         var failed = await Assert.ThrowsAsync<RedisUnavailableException>(() => deployment.EvaluateAsync(s_count, ["x"], []));
@@ -166,7 +166,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_server_that_is_no_cluster_is_named_as_what_it_is()
+    public async Task Error_explains_that_a_standalone_server_is_not_a_cluster()
     {
         await using var own = await OwnServers.StartAsync();
         using var loggers = new LogLines();

@@ -12,7 +12,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     : ClusterFailureTestBase(redis, output), IClassFixture<ClusterFixture>
 {
     [Fact]
-    public async Task After_kill_9_of_a_primary_its_shard_goes_on_nothing_acknowledged_is_lost_and_the_other_shards_do_not_notice()
+    public async Task Killed_shard_primary_loses_no_acknowledged_write_and_affects_no_other_shard()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -64,7 +64,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     }
 
     [Fact]
-    public Task A_planned_switchover_of_a_shard_fails_no_write_and_none_is_lost_or_made_twice() => SwitchOverAsync(turns: 1);
+    public Task Planned_shard_switchover_neither_fails_nor_loses_nor_duplicates_writes() => SwitchOverAsync(turns: 1);
 
     /// <summary>Kills a primary before it has sent its last acknowledged writes at level Memory to its replica.</summary>
     private async Task KillWithUnreplicatedWritesAsync(TestClient client, RedisNode primary, CountingLoad load)

@@ -9,7 +9,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     private static readonly LeaseOptions s_waiting = new() { Ttl = TimeSpan.FromMinutes(2), WaitTimeout = s_bound };
 
     [Fact]
-    public async Task A_waiter_of_another_process_is_woken_at_every_shard_long_before_the_lease_would_run_out()
+    public async Task Waiter_in_another_process_is_woken_promptly_on_every_shard()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -29,7 +29,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_release_reaches_its_waiter_and_has_nobody_else_look_as_the_waiter_listens_where_the_lease_is()
+    public async Task Release_notifies_only_its_waiter_through_the_shard_that_owns_the_lease()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -51,7 +51,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Shared_leases_and_semaphores_admit_whom_they_should_at_every_shard()
+    public async Task Shared_leases_and_semaphores_enforce_their_limits_on_every_shard()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -79,7 +79,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Leases_of_many_slots_that_are_taken_at_once_do_not_get_in_each_others_way()
+    public async Task Concurrent_leases_in_different_slots_do_not_interfere()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
@@ -93,7 +93,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Script_runs_under_a_lease_at_every_shard_and_not_with_keys_of_other_slots()
+    public async Task Guarded_script_runs_on_every_shard_and_rejects_keys_of_other_slots()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var tag in Tags.OfAll(redis.Cluster))

@@ -8,6 +8,6 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
     : ClusterReshardTestBase(redis, output)
 {
     [Fact]
-    public Task Slots_move_under_load_and_nothing_fails_is_lost_doubled_or_out_of_order()
+    public Task Resharding_under_load_causes_no_failure_loss_duplicate_or_reordering()
         => MoveUnderLoadAsync(20, redis.Cluster.Topology.Primaries[2], redis.Cluster.Topology.Primaries[1]);
 }

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Cluster;
 public sealed class ClusterStreamTests(ClusterFixture redis)
 {
     [Fact]
-    public async Task Partitions_are_spread_over_the_shards_and_two_instances_consume_them_in_order_and_once()
+    public async Task Two_instances_consume_partitions_across_shards_in_order_and_once()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -40,7 +40,7 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task What_cannot_be_handled_becomes_a_dead_letter_can_be_requeued_and_handled_entries_are_trimmed()
+    public async Task Dead_letters_requeuing_and_trimming_work_on_a_cluster()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var letters = client.DeadLetters;
@@ -69,7 +69,7 @@ public sealed class ClusterStreamTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task A_message_reaches_subscribers_wherever_they_are_connected_on_plain_and_on_sharded_channels()
+    public async Task Plain_and_sharded_channels_reach_subscribers_on_any_node()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Cluster;
 public sealed class ClusterTopologyTests
 {
     [Fact]
-    public void The_slots_are_divided_without_a_gap_and_each_node_has_two_ports_of_its_own()
+    public void Every_slot_is_assigned_and_each_node_has_two_unique_ports()
     {
         var topology = RedisClusterTopology.Create(new() { Primaries = 7, ReplicasPerPrimary = 2 });
 
@@ -27,11 +27,11 @@ public sealed class ClusterTopologyTests
     [Theory]
     [InlineData(0, 5460, "0-5460")]
     [InlineData(5462, 5462, "5462")]
-    public void Slots_are_written_as_Redis_writes_them(int first, int last, string text)
+    public void Slot_ranges_are_formatted_as_in_Redis(int first, int last, string text)
         => Assert.Equal(text, new RedisSlotRange(first, last).ToString());
 
     [Fact]
-    public void The_configuration_says_what_is_not_the_default_and_further_settings_win()
+    public void Node_configuration_lists_only_overrides_and_custom_settings_take_precedence()
     {
         var topology = RedisClusterTopology.Create(
             new() { NodeTimeout = TimeSpan.FromMilliseconds(1500), Password = "secret", ServerSettings = ["maxmemory 100mb"] });
@@ -52,14 +52,14 @@ public sealed class ClusterTopologyTests
     [InlineData(2, 1, 2000)]
     [InlineData(3, -1, 2000)]
     [InlineData(3, 1, 100)]
-    public void What_makes_no_cluster_is_refused(int primaries, int replicas, int timeout)
+    public void Invalid_cluster_options_are_rejected(int primaries, int replicas, int timeout)
         => Assert.Throws<ArgumentException>(() => RedisClusterTopology.Create(new()
         {
             Primaries = primaries, ReplicasPerPrimary = replicas, NodeTimeout = TimeSpan.FromMilliseconds(timeout),
         }));
 
     [Fact]
-    public async Task A_cluster_with_a_password_is_formed_connected_to_and_goes_on_with_its_data_after_a_restart_of_all_nodes()
+    public async Task Cluster_with_a_password_forms_and_keeps_its_data_when_all_nodes_restart()
     {
         using var directory = new TemporaryDirectory();
         var topology = RedisClusterTopology.Create(new() { Password = "secret", ReplicasPerPrimary = 0 });

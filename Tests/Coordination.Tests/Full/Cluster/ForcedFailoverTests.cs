@@ -14,7 +14,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     private string Forced => $"{redis.ConnectionString},failover=forced";
 
     [Fact]
-    public async Task A_replica_takes_the_place_of_a_primary_that_was_killed_before_the_cluster_finds_it_silent()
+    public async Task Forced_failover_replaces_a_killed_primary_before_the_cluster_detects_it()
     {
         await redis.Cluster.WaitUntilCompleteAsync();
         await using var one = await TestClient.ConnectAsync(Forced);
@@ -43,7 +43,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     }
 
     [Fact]
-    public async Task A_primary_that_refuses_this_process_alone_keeps_its_place()
+    public async Task Primary_is_not_failed_over_when_only_this_process_cannot_connect()
     {
         await redis.Cluster.WaitUntilCompleteAsync();
         var tag = Tags.OfAll(redis.Cluster)[2];
@@ -65,7 +65,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     [InlineData("a:1,topology=cluster,failover=forced", "a:1", true)]
     [InlineData("a:1,Topology = Cluster, password=x=y,Failover=Forced", "a:1, password=x=y", true)]
     [InlineData("a:1,topology=cluster", "a:1", false)]
-    public void A_connection_string_asks_for_it(string text, string rest, bool isForced)
+    public void Connection_string_can_enable_forced_failover(string text, string rest, bool isForced)
     {
         Assert.True(RedisConnectionString.IsOfCluster(text, out var read, out var forcesFailover));
         Assert.Equal((rest, isForced), (read, forcesFailover));
@@ -74,7 +74,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis, ITestOutput
     [Theory]
     [InlineData("a:1,topology=cluster,failover=sometimes", "'sometimes' for 'failover'")]
     [InlineData("a:1,failover=forced", "requires 'topology=cluster'")]
-    public void What_cannot_be_had_is_refused_by_name(string text, string said)
+    public void Error_names_an_unsupported_cluster_setting_in_the_connection_string(string text, string said)
         => Assert.Contains(said, Assert.Throws<ArgumentException>(() => RedisConnectionString.IsOfCluster(text, out _)).Message,
             StringComparison.Ordinal);
 }

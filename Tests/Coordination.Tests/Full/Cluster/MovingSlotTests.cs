@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Cluster;
 public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<ClusterFixture>
 {
     [Fact]
-    public async Task Errors_and_health_name_a_slot_that_moves_key_by_key()
+    public async Task Errors_and_health_checks_name_a_slot_that_is_being_migrated()
     {
         await using var host = await TestHost.StartAsync(redis.ConnectionString);
         await host.Store.TransactAsync(tx => tx.CreditAsync("a"));

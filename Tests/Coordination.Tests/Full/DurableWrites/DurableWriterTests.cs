@@ -27,7 +27,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
-    public async Task A_write_acknowledged_at_level_Replica_is_on_the_replica()
+    public async Task Write_acknowledged_with_Replica_durability_exists_on_the_replica()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var replica = await TestClient.ConnectAsync(redis.Redis.Topology.ConnectionStringOf(redis.Redis.Topology.Replicas[0]));
@@ -47,7 +47,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_script_that_the_server_has_forgotten_is_not_acknowledged_by_the_writes_before_it()
+    public async Task Script_resent_after_a_cache_flush_waits_for_its_own_replication()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -70,7 +70,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task With_more_replicas_asked_for_than_there_are_it_is_not_durable()
+    public async Task Write_is_not_durable_when_more_replicas_are_required_than_exist()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { Replicas = 2, AcknowledgeTimeout = TimeSpan.FromSeconds(3) });
@@ -80,7 +80,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Without_any_replica_it_is_not_durable()
+    public async Task Write_is_not_durable_when_there_is_no_replica()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -92,7 +92,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Concurrent_writes_share_their_WAITs()
+    public async Task Concurrent_writes_share_WAIT_commands()
     {
         const int Writes = 1000;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -107,7 +107,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_script_error_is_told_at_once_though_the_replica_is_frozen()
+    public async Task Script_error_is_reported_immediately_even_if_the_replica_is_frozen()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -123,7 +123,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task What_is_refused_for_want_of_replicas_is_tried_again_and_then_named()
+    public async Task Write_rejected_for_too_few_replicas_is_retried_and_then_fails_with_the_reason()
     {
         await using var own = await OwnServers.StartAsync(new()
         {
@@ -157,7 +157,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_write_that_is_cancelled_before_it_is_sent_is_not_made()
+    public async Task Write_cancelled_before_it_is_sent_is_not_applied()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -180,7 +180,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Dispose_fails_what_is_queued_and_what_comes_later()
+    public async Task Dispose_fails_queued_and_later_writes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(5), MaxBatch = 1 });
@@ -202,7 +202,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Write_that_the_client_refuses_does_not_fail_the_others_in_its_group()
+    public async Task Write_rejected_by_the_client_does_not_fail_the_others_in_its_batch()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_patient);
@@ -221,7 +221,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Applied_write_has_an_unknown_outcome_if_the_writer_is_disposed_before_the_retry()
+    public async Task Applied_write_has_an_unknown_outcome_if_the_writer_is_disposed_before_a_retry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var writer = client.CreateWriter(new() { AcknowledgeTimeout = s_patient.AcknowledgeTimeout, RetryTimeout = TimeSpan.FromHours(1) });
@@ -254,14 +254,14 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_writer_that_was_never_used_can_be_disposed()
+    public async Task Writer_that_was_never_used_can_be_disposed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.CreateWriter().DisposeAsync();
     }
 
     [Fact]
-    public async Task A_primary_that_is_killed_fails_the_write_and_the_writer_goes_on_when_it_is_back()
+    public async Task Write_fails_when_the_primary_is_killed_and_the_writer_recovers_after_a_restart()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -278,7 +278,7 @@ public sealed partial class DurableWriterTests(ReplicaFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Bad_options_are_refused_with_their_name()
+    public async Task Error_names_the_invalid_option()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         Refuses("Replicas", new() { Replicas = 0 });

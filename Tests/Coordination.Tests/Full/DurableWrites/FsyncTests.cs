@@ -15,7 +15,7 @@ public sealed class FsyncTests
     private static readonly bool s_supported = RedisServerBinary.Find().Version >= new Version(7, 2);
 
     [Fact]
-    public async Task A_write_is_on_disk_or_is_not_made_and_the_reason_is_given()
+    public async Task Fsync_write_either_reaches_the_disk_or_is_rejected_with_a_reason()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0,
             Persistence = RedisPersistence.AofAlways });
@@ -41,7 +41,7 @@ public sealed class FsyncTests
     }
 
     [Fact]
-    public async Task A_host_that_is_configured_for_it_does_not_start_where_it_is_not_to_be_had()
+    public async Task Host_that_requires_Fsync_does_not_start_on_a_server_without_support_for_it()
     {
         // This server uses "appendfsync everysec", which is not enough for level Fsync in any version.
         await using var own = await OwnServers.StartAsync();

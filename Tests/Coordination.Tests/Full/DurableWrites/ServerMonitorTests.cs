@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.DurableWrites;
 public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task A_host_measures_replicas_lag_and_quorum_and_its_connection_follows_the_primary()
+    public async Task Host_reports_replica_lag_and_quorum_metrics_and_follows_the_primary()
     {
         using var telemetry = new Telemetry();
         var builder = Host.CreateApplicationBuilder();

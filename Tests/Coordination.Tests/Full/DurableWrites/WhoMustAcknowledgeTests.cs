@@ -11,7 +11,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     : WhoMustAcknowledgeTestBase(redis), IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task While_nothing_changes_the_primary_is_asked_ten_times_a_second_at_most()
+    public async Task Writer_polls_a_stable_primary_at_most_ten_times_a_second()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -30,6 +30,6 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public Task A_killed_replica_is_required_until_Sentinels_report_it_down_and_again_after_its_restart()
+    public Task Killed_replica_must_acknowledge_writes_unless_Sentinels_report_it_down()
         => LostReplicaAsync(isFrozen: false);
 }

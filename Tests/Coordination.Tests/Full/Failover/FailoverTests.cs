@@ -9,7 +9,7 @@ public sealed class FailoverTests(SentinelFixture redis) : IClassFixture<Sentine
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task After_kill_9_of_the_primary_everything_goes_on_at_the_new_one_without_being_created_again()
+    public async Task All_features_continue_on_the_new_primary_after_the_old_one_is_killed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(5) });

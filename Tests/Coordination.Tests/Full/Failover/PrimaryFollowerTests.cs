@@ -14,7 +14,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task After_SENTINEL_FAILOVER_nothing_is_written_to_the_old_primary_which_takes_writes_for_seconds_yet()
+    public async Task Client_stops_writing_to_the_old_primary_right_after_SENTINEL_FAILOVER()
     {
         // Sentinels publish on channels without this prefix.
         const string ChannelPrefix = "app:";
@@ -53,7 +53,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_primary_that_was_paused_is_left_and_gets_nothing_when_it_wakes()
+    public async Task Paused_primary_is_abandoned_and_receives_no_commands_when_it_resumes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, configure: o => o.ClientName = Name);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(5), RetryTimeout = s_bound });
@@ -83,7 +83,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task What_a_failover_held_up_says_so_on_its_span_to_which_the_span_of_the_failover_is_linked()
+    public async Task Span_delayed_by_a_failover_is_tagged_and_linked_with_the_failover_span()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -122,7 +122,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_client_that_starts_while_a_Sentinel_is_frozen_and_another_is_dead_finds_the_primary()
+    public async Task Client_finds_the_primary_when_one_Sentinel_is_frozen_and_another_is_dead()
     {
         var (frozen, dead) = (redis.Redis.Topology.Sentinels[0], redis.Redis.Topology.Sentinels[1]);
         redis.Redis[frozen].Freeze();
@@ -136,7 +136,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_follower_is_for_one_service()
+    public async Task PrimaryFollower_rejects_a_second_Sentinel_service_name()
     {
         await using var follower = new PrimaryFollower(NullLogger<PrimaryFollower>.Instance, TimeProvider.System);
         follower.Attach(ConfigurationOptions.Parse("a:1,serviceName=one"));

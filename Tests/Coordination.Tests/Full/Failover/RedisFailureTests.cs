@@ -31,7 +31,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
 
     [Theory]
     [MemberData(nameof(Failures))]
-    public void A_failure_tells_whether_the_command_was_applied(Exception exception, Enum expected)
+    public void Failure_indicates_whether_the_command_was_applied(Exception exception, Enum expected)
         => Assert.Equal(expected, RedisFailure.Of(exception));
 
     [Theory]
@@ -51,7 +51,8 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     [InlineData("WRONGTYPE Operation against a key holding the wrong kind of value", RedisFailureKind.Final)]
     [InlineData("OOM command not allowed", RedisFailureKind.Final)]
     [InlineData("MISCONF Errors writing to the AOF file: File too large", RedisFailureKind.Final)]
-    public async Task Error_reply_tells_whether_command_was_applied(string reply, object expected, bool isOnOtherNode = false)
+    public async Task Error_reply_indicates_whether_the_command_was_applied(
+        string reply, object expected, bool isOnOtherNode = false)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
@@ -67,7 +68,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task What_a_demoted_server_refuses_is_tried_again_until_it_is_a_primary()
+    public async Task Command_rejected_by_a_demoted_server_is_retried_until_it_is_primary_again()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -86,7 +87,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task What_a_server_refuses_while_it_is_at_a_slow_script_is_tried_again()
+    public async Task Command_rejected_during_a_slow_script_is_retried()
     {
         await using var own = await OwnServers.StartAsync();
         using var proxy = new FaultyProxy(own.ConnectionString);
@@ -115,7 +116,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task What_is_refused_for_want_of_replicas_is_tried_again_and_made_once()
+    public async Task Command_rejected_for_too_few_replicas_is_retried_and_applied_once()
     {
         await using var own = await OwnServers.StartAsync(
             new() { Replicas = 1, Sentinels = 0, ServerSettings = ["min-replicas-to-write 1", "min-replicas-max-lag 1"] });
@@ -141,7 +142,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task A_server_that_stays_away_is_reported_as_such_and_nothing_was_applied()
+    public async Task Lasting_outage_is_reported_as_unavailable_with_the_command_not_applied()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString, configure: o => o.AsyncTimeout = 500);
@@ -175,7 +176,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task An_answer_that_is_lost_is_in_doubt_unless_the_script_is_repeatable()
+    public async Task Lost_reply_gives_an_unknown_outcome_unless_the_script_is_repeatable()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -209,7 +210,7 @@ public sealed partial class RedisFailureTests(RedisFixture redis) : IClassFixtur
     [Theory]
     [InlineData(Durability.Memory)]
     [InlineData(Durability.Replica)]
-    public async Task Outcome_stays_unknown_if_the_retry_after_a_lost_reply_is_refused(Durability durability)
+    public async Task Outcome_stays_unknown_if_the_retry_after_a_lost_reply_is_rejected(Durability durability)
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var direct = await TestClient.ConnectAsync(own.Redis.Topology.ConnectionStringOf(own.Redis.Topology.Primary));

@@ -13,7 +13,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     private const string Before = "2026-01-01T01:59:59Z";
 
     [Fact]
-    public async Task Occurrence_that_is_given_up_is_reported_until_a_run_succeeds()
+    public async Task Job_that_exhausted_its_attempts_is_reported_until_a_run_succeeds()
     {
         using var telemetry = new Telemetry();
         await using var scene = new JobScene(redis.ConnectionString, Before)
@@ -49,7 +49,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Skip_tolerates_a_short_delay_and_reports_a_long_one()
+    public async Task Job_that_skips_missed_runs_tolerates_a_short_delay_and_reports_a_long_one()
     {
         using var telemetry = new Telemetry();
         await using var scene = new JobScene(redis.ConnectionString, Before);
@@ -123,7 +123,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Two_classes_with_one_job_name_are_reported_until_one_of_them_is_gone()
+    public async Task Two_classes_with_the_same_job_name_are_reported_until_one_is_removed()
     {
         await using var scene = new JobScene(redis.ConnectionString, Before);
         var first = await scene.StartAsync(Daily);

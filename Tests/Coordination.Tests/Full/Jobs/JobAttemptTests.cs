@@ -17,7 +17,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly DateTimeOffset s_time = At("2026-01-01T02:00Z");
 
     [Fact]
-    public async Task Run_that_fails_or_returns_at_its_time_limit_is_repeated()
+    public async Task Run_that_fails_or_times_out_is_retried()
     {
         using var telemetry = new Telemetry();
         await using var scene = new JobScene(redis.ConnectionString, Before)
@@ -39,7 +39,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Another_instance_gets_the_attempt_after_a_failure()
+    public async Task Another_instance_retries_a_failed_run()
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {
@@ -73,7 +73,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Run_that_returns_because_its_instance_stops_is_repeated_without_using_an_attempt()
+    public async Task Run_interrupted_by_shutdown_is_retried_without_using_an_attempt()
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {
@@ -121,7 +121,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Occurrence_that_keeps_crashing_its_instances_is_given_up()
+    public void Job_run_that_keeps_crashing_its_instances_is_abandoned()
     {
         var (state, options) = (NewState(), new RecurringJobOptions { RetryDelay = TimeSpan.Zero });
 
@@ -188,7 +188,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Operator_cancels_an_occurrence_that_runs_or_waits_on_another_instance(bool isRunning)
+    public async Task Operator_cancels_a_job_that_is_running_or_waiting_on_another_instance(bool isRunning)
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {

@@ -14,7 +14,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     private static readonly TimeSpan s_hour = TimeSpan.FromHours(1);
 
     [Fact]
-    public async Task Service_runs_on_one_instance_and_the_next_one_takes_over_within_100_ms()
+    public async Task Leader_service_runs_on_one_instance_and_fails_over_within_100_ms()
     {
         var log = new Log();
         var instances = new Queue<Instance>();
@@ -38,7 +38,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Service_is_cancelled_before_the_lease_expires_and_starts_again_after_the_outage()
+    public async Task Leader_service_stops_before_its_lease_expires_and_restarts_after_the_outage()
     {
         var log = new Log();
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
@@ -64,7 +64,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Service_that_fails_starts_again_and_one_that_has_finished_does_not()
+    public async Task Leader_service_restarts_after_a_failure_but_not_after_it_completes()
     {
         var log = new Log { Run = attempt => attempt == 1 ? throw new InvalidOperationException("the first time") : Task.CompletedTask };
         await using var first = await StartAsync("finished", log);
@@ -79,7 +79,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Service_that_fails_degrades_health_until_it_keeps_running()
+    public async Task Failing_leader_service_degrades_health_until_it_runs_stably()
     {
         var log = new Log { Run = attempt => attempt == 1 ? throw new IOException("no database") : Task.CompletedTask };
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
@@ -125,7 +125,7 @@ public sealed class LeaderServiceTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Service_that_ends_its_work_in_StopAsync_is_stopped_when_the_lease_is_lost()
+    public async Task Leader_service_gets_a_StopAsync_call_when_the_lease_is_lost()
     {
         var log = new Log();
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Jobs;
 public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Each_occurrence_runs_once_although_instances_stop_and_their_clocks_differ()
+    public async Task Each_occurrence_runs_once_even_if_instances_stop_and_their_clocks_differ()
     {
         await using var scene = new JobScene(redis.ConnectionString);
         var clocks = new[] { 0, 2, -2 }.Select(seconds => new SkewedClock(TimeSpan.FromSeconds(seconds))).ToList();
@@ -28,7 +28,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Job_runs_on_time_although_the_clock_of_an_instance_was_an_hour_ahead()
+    public async Task Job_runs_on_time_even_if_the_clock_of_an_instance_was_an_hour_ahead()
     {
         await using var scene = new JobScene(redis.ConnectionString);
         await using (await scene.StartAsync(EachSecond, clock: new SkewedClock(TimeSpan.FromHours(1))))

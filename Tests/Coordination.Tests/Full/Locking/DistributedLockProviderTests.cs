@@ -49,7 +49,7 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
     [InlineData(" ", 1)]
     [InlineData("dl:{7}:queue", 1)]
     [InlineData("long", 1000)]
-    public async Task Lock_excludes_holders_that_use_DistributedLock_Redis(string text, int repetitions)
+    public async Task Lock_is_mutually_exclusive_with_the_DistributedLock_library(string text, int repetitions)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var name = string.Concat(Enumerable.Repeat(text, repetitions));
@@ -68,7 +68,7 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Waiter_gets_a_lock_that_DistributedLock_Redis_has_released_before_any_TTL_ends()
+    public async Task Waiter_promptly_gets_a_lock_released_by_the_DistributedLock_library()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -89,7 +89,7 @@ public sealed class DistributedLockProviderTests(RedisFixture redis) : IClassFix
     }
 
     [Fact]
-    public async Task Timeouts_have_the_range_of_DistributedLock_and_are_checked_at_the_call()
+    public async Task Timeouts_are_validated_eagerly_with_the_same_range_as_DistributedLock()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (ours, theirs) = (ProviderOf(client).CreateLock("dl:{range}"), new RedisDistributedLock("dl:{range}", client.Database));

@@ -9,7 +9,7 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
     private static readonly LeaseOptions s_patient = new() { Ttl = TimeSpan.FromMinutes(2), WaitTimeout = TimeSpan.FromMinutes(2) };
 
     [Fact]
-    public async Task Free_lease_costs_one_script_call()
+    public async Task Script_under_an_uncontended_lease_takes_one_call()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // The first call sends the script's text. Later calls send only its hash.
@@ -23,7 +23,7 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
     }
 
     [Fact]
-    public async Task Script_of_a_caller_that_lost_its_lease_waits_again()
+    public async Task Script_waits_again_when_its_caller_loses_the_lease()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await client.Leases.AcquireAsync("lost", s_patient);

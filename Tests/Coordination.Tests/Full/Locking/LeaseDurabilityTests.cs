@@ -10,7 +10,7 @@ public sealed class LeaseDurabilityTests(ReplicaFixture redis) : IClassFixture<R
     private static readonly LeaseOptions s_memory = s_replica with { Durability = Durability.Memory };
 
     [Fact]
-    public async Task A_lease_that_no_replica_acknowledges_is_given_back()
+    public async Task Lease_is_released_when_no_replica_acknowledges_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var patient = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMinutes(1) });

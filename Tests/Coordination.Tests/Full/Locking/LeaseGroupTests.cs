@@ -9,7 +9,7 @@ public sealed class LeaseGroupTests
     private static readonly LeaseOptions s_noWait = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task Each_hears_of_it_when_redis_is_gone()
+    public async Task Every_call_in_a_batch_fails_when_Redis_is_unavailable()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString);

@@ -7,7 +7,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     [Theory]
     [InlineData(100, 10)]
     [InlineData(3_600_000, 60_000)]
-    public async Task The_limits_of_the_times_are_accepted(int ttl, int handoff)
+    public async Task Minimum_and_maximum_durations_are_accepted(int ttl, int handoff)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var lease = await client.Leases.AcquireAsync($"limit:{ttl}",

@@ -28,7 +28,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     [InlineData("lease", true)]
     [InlineData("exclusive", false)]
     [InlineData("semaphore", false)]
-    public async Task A_lease_is_handed_over_and_renewed_and_given_back(string kind, bool isLate)
+    public async Task Lease_is_handed_off_renewed_and_released_when_Redis_is_out_of_memory(string kind, bool isLate)
     {
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         var name = $"full:{kind}:{isLate}";
@@ -63,7 +63,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_lease_whose_holder_died_goes_to_who_waits_when_a_claim_has_run_out()
+    public async Task Lease_skips_a_dead_waiter_when_Redis_is_out_of_memory()
     {
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await _client.Leases.AcquireAsync("full:claim", s_long);
@@ -93,7 +93,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task Single_attempt_reports_the_full_memory_even_if_the_lease_is_held()
+    public async Task Single_attempt_reports_out_of_memory_even_if_the_lease_is_held()
     {
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await other.Leases.AcquireAsync("full:held", s_long);
@@ -105,7 +105,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_lease_that_is_shared_is_renewed()
+    public async Task Shared_lease_is_renewed_when_Redis_is_out_of_memory()
     {
         await using var lease = await _client.SharedLeases.Shared.AcquireAsync("full:shared", s_short);
         await LimitAsync(1);
@@ -113,7 +113,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task A_lease_on_independent_nodes_is_renewed_and_given_back()
+    public async Task Redlock_lease_is_renewed_and_released_when_Redis_is_out_of_memory()
     {
         await using var client = await RedlockClient.ConnectAsync(redis.Redis);
         var lease = await client.Leases.AcquireAsync("full", s_short);

@@ -19,7 +19,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
     public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
-    public async Task Lost_is_cancelled_while_the_server_is_frozen()
+    public async Task LostToken_is_cancelled_while_the_server_is_frozen()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var lease = await client.Leases.AcquireAsync("frozen", new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) });
@@ -35,7 +35,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task Lost_is_cancelled_no_later_than_the_TTL_by_the_local_clock()
+    public async Task LostToken_is_cancelled_no_later_than_the_TTL_by_the_local_clock()
     {
         var clock = new FakeTimeProvider();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -53,7 +53,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task A_server_that_is_away_for_less_than_the_TTL_costs_nothing()
+    public async Task Lease_survives_an_outage_shorter_than_its_TTL()
     {
         // With "appendfsync everysec", a killed server could lose a recent lease, and the test would fail.
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0,
@@ -81,7 +81,7 @@ public sealed class LeaseOutageTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task A_holder_whose_connection_was_closed_is_told_and_dispose_does_not_throw()
+    public async Task Lease_reports_its_loss_and_disposes_safely_after_its_connection_is_closed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var lease = await client.Leases.AcquireAsync("closed", new LeaseOptions { Ttl = TimeSpan.FromMilliseconds(600) });

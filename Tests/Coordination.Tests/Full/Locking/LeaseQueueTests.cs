@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Waiters_that_died_with_their_process_cost_one_claim_time()
+    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_handoff_timeout()
     {
         // The test fails if each of the twenty dead waiters delays the next one by the hand-off timeout.
         var options = s_long with { HandoffTimeout = TimeSpan.FromSeconds(2) };
@@ -28,7 +28,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_hand_over_while_the_subscription_is_broken_is_found_when_it_is_back()
+    public async Task Handoff_during_a_subscription_outage_is_detected_after_reconnecting()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -48,7 +48,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Without_any_messages_a_waiter_looks_when_the_TTL_of_the_owner_is_over()
+    public async Task Waiter_without_notifications_checks_again_when_the_TTL_of_the_holder_expires()
     {
         await using var server = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 0, Sentinels = 0,
             ServerSettings = ["rename-command PUBLISH \"\""] });
@@ -84,7 +84,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Waiter_with_a_short_hand_off_timeout_does_not_shorten_the_life_of_the_queue()
+    public async Task Waiter_with_a_short_handoff_timeout_does_not_shorten_the_queue_expiry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("kept:{default}", "somebody", TimeSpan.FromMinutes(1));
@@ -96,7 +96,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task An_attempt_that_is_made_again_finds_what_the_first_one_made()
+    public async Task Retried_acquire_finds_the_lease_that_its_first_attempt_obtained()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString, configure: o => o.AsyncTimeout = 2000);
@@ -117,7 +117,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_client_that_knows_of_no_queue_excludes_waiters_and_is_excluded_by_them()
+    public async Task Client_that_ignores_the_queue_is_still_mutually_exclusive_with_waiters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var ttl = TimeSpan.FromSeconds(4);

@@ -26,7 +26,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData("lease")]
     [InlineData("semaphore")]
-    public async Task A_release_that_is_refused_for_want_of_replicas_is_made_when_they_are_back(string kind)
+    public async Task Release_rejected_for_too_few_replicas_is_retried_until_they_return(string kind)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -56,7 +56,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_release_that_meets_a_slow_script_is_made_when_that_is_over()
+    public async Task Release_blocked_by_a_slow_script_is_applied_when_the_script_ends()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -82,7 +82,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
     [InlineData(0, false)]
     [InlineData(300, false)]
     [InlineData(300, true)]
-    public async Task Acquire_on_a_frozen_server_ends_and_releases_a_lease_that_is_granted_later(
+    public async Task Acquire_on_a_frozen_server_times_out_and_releases_a_lease_granted_later(
         int wait, bool isListening)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, configure: s_patient);
@@ -102,7 +102,7 @@ public sealed class LeaseRefusalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_waiter_is_not_kept_beyond_its_wait_by_a_server_that_does_not_answer()
+    public async Task Wait_timeout_is_honored_when_the_server_does_not_respond()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, configure: s_patient);
         var options = s_long with { WaitTimeout = TimeSpan.FromSeconds(3) };

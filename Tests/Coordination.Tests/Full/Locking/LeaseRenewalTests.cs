@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Full.Locking;
 public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Without_renewal_the_server_lets_the_next_one_in_after_the_TTL()
+    public async Task Lease_without_renewal_goes_to_the_next_caller_after_its_TTL()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var expired = await client.Leases.AcquireAsync("expired",
@@ -16,7 +16,7 @@ public sealed class LeaseRenewalTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Lost_is_cancelled_when_the_key_is_gone()
+    public async Task LostToken_is_cancelled_when_the_lease_key_is_deleted()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var lease = await client.Leases.AcquireAsync("gone", new LeaseOptions { Ttl = TimeSpan.FromSeconds(3) });

@@ -9,7 +9,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task The_next_caller_of_the_process_has_the_lease_without_the_server_which_then_hears_of_it()
+    public async Task Local_handoff_completes_without_waiting_for_the_server()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString);
@@ -34,7 +34,8 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     [InlineData("next:8 previous", true)]
     [InlineData("next:8 other", false)]
     [InlineData("next:8", false)]
-    public async Task Successor_counts_as_the_holder_while_the_server_still_has_its_predecessor(string holder, bool isHolder)
+    public async Task Local_successor_counts_as_the_holder_before_the_server_records_the_handoff(
+        string holder, bool isHolder)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("succeeded", "previous:7");
@@ -44,7 +45,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task It_is_lost_at_once_when_the_server_has_given_the_lease_to_another()
+    public async Task Local_successor_loses_the_lease_at_once_if_another_client_holds_the_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (held, waiting) = await HeldWithWaiterAsync(client, "local-stolen");
@@ -59,7 +60,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task A_shorter_TTL_of_the_next_caller_is_not_believed_beyond()
+    public async Task Local_handoff_respects_the_shorter_TTL_of_the_next_caller()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString);
@@ -77,7 +78,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Callers_of_two_processes_that_alternate_are_served_in_order_with_rising_tokens()
+    public async Task Alternating_callers_of_two_processes_are_served_in_order_with_rising_tokens()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -7,7 +7,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task A_release_whose_message_is_lost_is_found_when_the_TTL_is_over()
+    public async Task Waiter_that_misses_the_release_message_gets_the_lease_after_the_TTL()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("silent:{default}", "somebody", TimeSpan.FromSeconds(5));
@@ -21,7 +21,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_waiter_gets_the_lease_of_a_process_that_was_killed()
+    public async Task Waiter_gets_the_lease_of_a_process_that_was_killed()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var puppet = PuppetProcess.Start("lease", [redis.ConnectionString, "orphaned", "5000"]);
@@ -37,7 +37,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_wait_that_runs_out_gives_null_or_the_exception()
+    public async Task Wait_that_times_out_returns_null_or_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync("timeout", s_long);
@@ -56,7 +56,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Timeout_can_be_a_parameter()
+    public async Task Timeout_can_be_passed_as_a_parameter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync("parameter", TimeSpan.Zero);

@@ -19,7 +19,8 @@ public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBa
     public Task Work_resumes_after_a_failover(string mode) => FailOverAsync(mode);
 
     [ProgramFact(RequiredProgram.Python)]
-    public Task Work_resumes_although_the_old_primary_hides_its_role() => FailOverAsync("keep", "redis-cloud-essentials");
+    public Task Work_resumes_even_if_the_old_primary_hides_its_role()
+        => FailOverAsync("keep", "redis-cloud-essentials");
 
     [ProgramTheory(RequiredProgram.Python)]
     [InlineData("elasticache")]
@@ -62,7 +63,7 @@ public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBa
     }
 
     [ProgramFact(RequiredProgram.Python)]
-    public async Task Health_needs_no_ROLE_and_names_the_eviction_policy()
+    public async Task Health_check_works_without_the_ROLE_command_and_reports_the_eviction_policy()
     {
         await using var redis = await ManagedRedis.StartAsync("redis-cloud-essentials");
         await using var app = await StartAsync(redis);
@@ -82,7 +83,7 @@ public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBa
     [ProgramTheory(RequiredProgram.Python)]
     [InlineData("tokens", true)]
     [InlineData("tokens-cluster", false)]
-    public async Task Subscription_survives_the_renewal_of_a_token(string profile, bool throughAspire)
+    public async Task Subscription_survives_the_renewal_of_an_access_token(string profile, bool throughAspire)
     {
         await using var redis = await ManagedRedis.StartAsync(profile);
         var tokens = new TokenProvider();

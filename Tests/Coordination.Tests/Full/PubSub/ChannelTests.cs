@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Full.PubSub;
 public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_lost_connection_is_told_and_the_subscription_goes_on()
+    public async Task Subscription_reports_a_lost_connection_and_then_resumes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestChannel(client.Deployment, "cut");

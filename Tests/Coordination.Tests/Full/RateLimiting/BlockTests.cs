@@ -24,7 +24,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Most_decisions_far_from_the_limit_need_no_round_trip(TimedRateLimit limit)
+    public async Task Rate_limiter_far_below_its_limit_makes_most_decisions_without_a_round_trip(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(limit.Patient(), "far");
@@ -40,7 +40,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task All_processes_together_get_the_limit_and_not_one_more(TimedRateLimit limit)
+    public async Task All_processes_together_get_exactly_the_limit(TimedRateLimit limit)
     {
         var clients = await Task.WhenAll(Enumerable.Range(0, Processes).Select(_ => TestClient.ConnectAsync(redis.ConnectionString)));
         var limiters = clients.Select(c => c.Limiters.Create(limit.Patient(), "all")).ToList();
@@ -78,7 +78,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Unused_permits_go_back_after_a_second(TimedRateLimit limit)
+    public async Task Unused_permits_are_returned_after_a_second(TimedRateLimit limit)
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -24,7 +24,8 @@ public sealed class ChangedLimitTests(RedisFixture redis) : IClassFixture<RedisF
 
     [Theory]
     [MemberData(nameof(Changes), DisableDiscoveryEnumeration = true)]
-    public async Task Used_permits_stay_used_and_come_back_in_time(TimedRateLimit one, TimedRateLimit other, int longest)
+    public async Task Used_permits_stay_counted_after_a_limit_change_and_replenish_on_time(
+        TimedRateLimit one, TimedRateLimit other, int longest)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var (old, changed) in new[] { (one, other), (other, one) })
@@ -58,7 +59,7 @@ public sealed class ChangedLimitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Redis_decides_after_a_policy_has_changed_its_kind()
+    public async Task Limit_is_still_enforced_in_Redis_after_a_policy_changes_its_algorithm()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var limit in new RedisRateLimit[]

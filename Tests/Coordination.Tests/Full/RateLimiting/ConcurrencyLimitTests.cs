@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Full.RateLimiting;
 public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimitTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Who_is_cancelled_or_waits_too_long_leaves_the_queue()
+    public async Task Waiter_leaves_the_queue_when_it_is_cancelled_or_times_out()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var limit = Limited("left", 2, 3);
@@ -33,7 +33,7 @@ public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimit
     }
 
     [Fact]
-    public async Task Permits_are_renewed_while_they_are_held_and_those_of_a_process_that_died_come_back_with_the_TTL()
+    public async Task Held_permits_are_renewed_and_those_of_a_dead_process_expire()
     {
         var ttl = TimeSpan.FromSeconds(4);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

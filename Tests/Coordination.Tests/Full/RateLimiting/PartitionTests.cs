@@ -12,7 +12,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     ];
 
     [Fact]
-    public async Task Partitions_of_any_name_have_a_limit_each_and_a_short_key()
+    public async Task Each_partition_has_its_own_limit_and_a_short_key_whatever_its_name()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.CreatePartitioned<string>(
@@ -30,7 +30,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public void The_keys_of_a_limit_of_concurrency_are_in_one_slot()
+    public void Keys_of_a_concurrency_limit_share_one_slot()
     {
         foreach (var partition in s_hostile)
         {
@@ -41,7 +41,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task Keys_expire_when_nothing_is_used_any_more()
+    public async Task Keys_expire_when_the_limit_is_idle()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         RedisRateLimit[] limits =
@@ -69,7 +69,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task Idle_partitions_cost_nothing()
+    public async Task Limiters_of_idle_partitions_are_garbage_collected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var made = new List<WeakReference>();

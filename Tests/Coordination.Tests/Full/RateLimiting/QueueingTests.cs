@@ -26,7 +26,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Each_gets_its_permits_in_the_order_of_arrival_and_nobody_polls(TimedRateLimit limit)
+    public async Task Waiters_get_permits_in_arrival_order_without_polling(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(limit, "x");
@@ -49,7 +49,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Full_queue_refuses_a_new_caller()
+    public async Task Full_queue_rejects_a_new_caller()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(Slow("full"), "x");
@@ -62,7 +62,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task A_cancelled_caller_leaves_the_queue_and_gives_its_reservation_back()
+    public async Task Cancelled_caller_leaves_the_queue_and_returns_its_reservation()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(Bucket("withdrawn") with { ReplenishmentPeriod = TimeSpan.FromSeconds(2) }, "x");
@@ -87,7 +87,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Nobody_waits_for_ever()
+    public async Task Wait_in_the_queue_is_bounded()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(Slow("timeout") with { QueueTimeout = TimeSpan.FromMilliseconds(300) }, "x");
@@ -99,7 +99,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task A_limiter_that_is_disposed_refuses_those_who_wait()
+    public async Task Disposing_a_limiter_rejects_its_waiters()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var limiter = client.Limiters.Create(Slow("disposed"), "x");
@@ -114,7 +114,7 @@ public sealed class QueueingTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Those_of_two_processes_take_turns_and_never_get_more_than_there_is()
+    public async Task Waiters_in_two_processes_take_turns_and_never_exceed_the_limit()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

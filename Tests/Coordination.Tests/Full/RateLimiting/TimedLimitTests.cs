@@ -7,7 +7,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
 {
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task A_lease_says_what_remains_and_when_to_come_back(TimedRateLimit limit)
+    public async Task Lease_reports_the_remaining_permits_and_the_retry_time(TimedRateLimit limit)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(limit.Patient(), "told");
@@ -36,7 +36,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task It_is_permitted_at_the_time_that_was_said()
+    public async Task Request_succeeds_at_the_reported_retry_time()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var time = TimeSpan.FromSeconds(4);

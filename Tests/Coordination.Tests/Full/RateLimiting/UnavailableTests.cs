@@ -28,7 +28,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Without_a_server_each_process_has_its_share_and_Redis_decides_again_when_it_is_back(string kind)
+    public async Task Each_process_uses_a_local_share_of_the_limit_until_Redis_is_available_again(string kind)
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(Limit(kind, "killed") with { LocalShare = 0.4 }, "x");
@@ -54,7 +54,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Local_share_is_not_permitted_again_by_a_new_limiter(string kind)
+    public async Task New_limiter_does_not_reset_the_local_share_during_an_outage(string kind)
     {
         await using var client = await ConnectAsync();
         Server.Kill();
@@ -77,7 +77,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task Local_token_bucket_returns_its_permits_steadily_however_the_rate_is_written()
+    public async Task Local_token_bucket_refills_steadily_however_its_rate_is_expressed()
     {
         await using var client = await ConnectAsync();
         Server.Kill();
@@ -99,7 +99,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task A_server_that_does_not_answer_is_waited_for_by_one_now_and_then_and_by_the_others_not_at_all(string kind)
+    public async Task Only_an_occasional_probe_call_waits_for_an_unresponsive_server(string kind)
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(
@@ -128,7 +128,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task Callers_that_are_cancelled_meanwhile_hear_that_and_nothing_else()
+    public async Task Caller_that_is_cancelled_during_an_outage_gets_only_a_cancellation()
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(
@@ -147,7 +147,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task Those_who_wait_get_the_decision_of_their_process()
+    public async Task Queued_callers_fall_back_to_the_local_limit_during_an_outage()
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(

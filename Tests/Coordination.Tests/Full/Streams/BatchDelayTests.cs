@@ -8,7 +8,7 @@ public sealed class BatchDelayTests(RedisFixture redis) : IClassFixture<RedisFix
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Consumer_pauses_only_after_a_partial_batch(int partitions)
+    public async Task Consumer_delays_its_next_read_only_after_a_partial_batch(int partitions)
     {
         const int Backlog = 55;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

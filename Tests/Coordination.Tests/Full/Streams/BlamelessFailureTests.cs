@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailureTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Outage_of_a_dependency_and_then_of_the_replica_leaves_no_dead_letter()
+    public async Task Dependency_outage_followed_by_a_replica_outage_creates_no_dead_letter()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
@@ -55,7 +55,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Handler_can_ask_for_a_later_retry_that_does_not_count()
+    public async Task Handler_can_postpone_an_event_without_using_an_attempt()
     {
         var (clock, delay) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromSeconds(30));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -78,7 +78,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Handler_that_exceeds_its_time_limit_fails_and_the_dead_letter_keeps_the_trace()
+    public async Task Handler_that_times_out_fails_and_its_dead_letter_keeps_the_trace()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         using var request = new Activity("request").Start();
@@ -96,7 +96,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Handler_that_returns_because_it_was_cancelled_has_not_handled_its_event(bool hasTimeout)
+    public async Task Event_is_not_acknowledged_when_its_handler_returns_after_cancellation(bool hasTimeout)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var stream = $"{{returning-{hasTimeout}}}";
@@ -126,7 +126,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Crash_in_a_last_try_is_blamed_on_one_event_only()
+    public async Task Crash_during_the_last_attempt_is_attributed_to_only_one_event()
     {
         const int Events = 20;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

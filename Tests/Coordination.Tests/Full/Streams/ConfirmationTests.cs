@@ -22,7 +22,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
-    public async Task Event_is_handled_only_after_the_replica_has_it()
+    public async Task Event_is_handled_only_after_it_is_replicated()
     {
         const int Events = 200;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -49,7 +49,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Event_without_a_replica_is_retried_without_counting()
+    public async Task Unreplicated_event_is_retried_without_using_an_attempt()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
@@ -74,7 +74,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Pending_entry_that_no_longer_exists_is_acknowledged_and_leaves_no_dead_letter()
+    public async Task Deleted_pending_entry_is_acknowledged_and_creates_no_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{gone}", 0, 2);
@@ -94,7 +94,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     [Theory]
     [InlineData(false)]
     [InlineData(true)] // The last event was appended again on the new primary, and got the same entry id.
-    public async Task Batch_that_was_partly_lost_is_checked_event_by_event(bool hasLast)
+    public async Task Partly_lost_batch_is_verified_event_by_event(bool hasLast)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -119,7 +119,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Lost_event_that_returns_with_the_same_entry_id_stays_pending()
+    public async Task Lost_event_that_reappears_with_the_same_entry_id_stays_pending()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -150,7 +150,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Paused_instance_that_has_lost_its_partition_does_not_continue_its_batch()
+    public async Task Suspended_instance_abandons_its_batch_after_losing_its_partition()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -172,7 +172,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Lost_event_is_not_confirmed_by_the_event_that_has_its_entry_id_now()
+    public async Task Lost_event_is_not_confused_with_a_new_event_that_reuses_its_entry_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

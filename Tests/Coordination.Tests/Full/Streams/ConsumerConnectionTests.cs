@@ -28,7 +28,7 @@ public sealed class ConsumerConnectionTests
     }
 
     [Fact]
-    public async Task Entry_that_no_message_announces_is_found()
+    public async Task Entry_added_without_a_notification_is_still_consumed()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -45,7 +45,7 @@ public sealed class ConsumerConnectionTests
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Durable_group_needs_no_command_that_managed_services_refuse(int partitions)
+    public async Task Durable_group_uses_no_command_that_managed_Redis_services_block(int partitions)
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -63,7 +63,7 @@ public sealed class ConsumerConnectionTests
     }
 
     [Fact]
-    public async Task Reconnect_with_many_waiting_retries_sends_little()
+    public async Task Reconnecting_with_many_pending_retries_sends_few_commands()
     {
         const int Events = 5000;
         await using var own = await OwnServers.StartAsync();

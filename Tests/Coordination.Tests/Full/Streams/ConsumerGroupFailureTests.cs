@@ -10,7 +10,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     private static readonly TimeSpan s_soon = TimeSpan.FromMilliseconds(300);
 
     [Fact]
-    public async Task An_event_whose_handler_failed_comes_again_as_the_second_delivery_of_the_same_event()
+    public async Task Failed_event_is_redelivered_with_a_delivery_count_of_two()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{retried}", 1, 1);
@@ -28,7 +28,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task An_event_that_fails_MaxDeliveries_times_goes_to_the_dead_letters()
+    public async Task Event_becomes_a_dead_letter_after_MaxDeliveries_failures()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{poison}", 7, 1);
@@ -52,7 +52,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task An_event_that_kills_its_consumer_each_time_goes_to_the_dead_letters_though_the_name_stays_the_same()
+    public async Task Event_that_keeps_crashing_the_same_consumer_becomes_a_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{lethal}", 1, 1);
@@ -79,7 +79,7 @@ public sealed class ConsumerGroupFailureTests(RedisFixture redis) : IClassFixtur
     }
 
     [Fact]
-    public async Task An_entry_that_the_dead_letters_cannot_take_stays_pending_and_goes_there_later()
+    public async Task Entry_stays_pending_until_it_can_be_written_to_the_dead_letter_stream()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("{blocked}:dead", "not a stream");

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed partial class ConsumerGroupOutageTests
 {
     [Fact]
-    public async Task Acknowledgements_that_are_refused_are_tried_again_on_the_same_connection()
+    public async Task Rejected_acknowledgements_are_retried_on_the_same_connection()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -39,7 +39,7 @@ public sealed partial class ConsumerGroupOutageTests
     private static partial Regex Connections();
 
     [Fact]
-    public async Task A_server_that_is_killed_and_started_again_loses_nothing_that_was_acknowledged_and_consumption_goes_on()
+    public async Task Consumer_resumes_without_losing_acknowledged_events_after_a_server_crash()
     {
         await using var own = await OwnServers.StartAsync(
             new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.AofAlways });
@@ -88,7 +88,7 @@ public sealed partial class ConsumerGroupOutageTests
     }
 
     [Fact]
-    public async Task A_server_that_comes_back_empty_gets_its_group_again()
+    public async Task Group_is_recreated_when_the_server_restarts_empty()
     {
         await using var own = await OwnServers.StartAsync(
             new RedisTopologyOptions { Replicas = 0, Sentinels = 0, Persistence = RedisPersistence.None });
@@ -105,7 +105,7 @@ public sealed partial class ConsumerGroupOutageTests
     }
 
     [Fact]
-    public async Task A_stream_that_is_deleted_gets_its_group_again()
+    public async Task Group_is_recreated_when_its_stream_is_deleted()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -121,7 +121,7 @@ public sealed partial class ConsumerGroupOutageTests
     }
 
     [Fact]
-    public async Task A_connection_that_is_killed_is_replaced_and_what_it_read_is_not_lost()
+    public async Task Killed_connection_is_replaced_without_losing_the_events_it_had_read()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

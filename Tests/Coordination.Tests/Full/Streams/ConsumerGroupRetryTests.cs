@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_failed_event_does_not_hold_up_those_behind_it_and_its_waits_grow()
+    public async Task Failed_event_backs_off_without_blocking_later_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{backoff}", 0, 1);
@@ -40,7 +40,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task A_failed_event_of_an_instance_that_dies_during_the_backoff_is_tried_by_another()
+    public async Task Another_instance_retries_an_event_whose_consumer_died_during_the_backoff()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{orphaned}", 0, 3);
@@ -58,7 +58,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task A_retry_comes_by_whatever_time_it_is_late()
+    public async Task Overdue_retry_runs_no_matter_how_late_it_is()
     {
         // With this clock, a retry can be exactly 1 ms late. The remaining delay is then -1 ms, which .NET treats as infinite.
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, new CoarseClock());
@@ -79,7 +79,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Nothing_of_many_failing_events_is_forgotten()
+    public async Task No_event_is_lost_when_many_events_fail()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{outage}"), Enumerable.Range(0, 500).Select(n => new Numbered(n)));
@@ -106,7 +106,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Names_of_consumers_that_are_gone_are_removed_and_what_they_had_pending_is_handled()
+    public async Task Dead_consumers_are_removed_and_their_pending_events_are_handled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{names}", 0, 5);
@@ -125,7 +125,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task A_consumer_with_something_pending_keeps_its_name()
+    public async Task Consumer_with_pending_entries_is_not_removed_from_the_group()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{kept-name}", 0, 1);
@@ -149,7 +149,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task A_handler_that_ignores_its_cancellation_does_not_keep_the_group_from_ending()
+    public async Task Handler_that_ignores_cancellation_does_not_block_shutdown()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{deaf}", 0, 1);
@@ -165,7 +165,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task What_an_instance_has_read_and_not_begun_when_it_stops_is_free_at_once_and_counts_as_not_delivered()
+    public async Task Shutdown_releases_unstarted_events_at_once_without_counting_a_delivery()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{given-back}", 0, 30);
@@ -205,7 +205,7 @@ public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task An_entry_that_somebody_drops_while_it_waits_for_its_retry_is_reported()
+    public async Task Entry_deleted_while_it_waits_for_a_retry_is_reported()
     {
         using var measured = new StreamMeasurements("{dropped}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -10,7 +10,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
 
     [Fact]
-    public async Task A_blocked_read_is_ended_at_once()
+    public async Task Shutdown_interrupts_a_blocking_read_immediately()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{blocked-read}"),
@@ -27,7 +27,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task Entry_whose_reply_is_on_its_way_at_shutdown_is_released_without_counting()
+    public async Task Entry_read_during_shutdown_is_released_without_counting_a_delivery()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{unseen}");
@@ -47,7 +47,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task A_running_handler_finishes_and_what_has_not_begun_is_left_to_the_next_instance()
+    public async Task Shutdown_finishes_running_handlers_and_leaves_the_rest_to_the_next_instance()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{draining}");
@@ -78,7 +78,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task A_handler_that_needs_longer_than_the_drain_timeout_is_cancelled_and_its_event_comes_again()
+    public async Task Handler_that_exceeds_the_drain_timeout_is_cancelled_and_its_event_redelivered()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{overdue}", 0, 1);
@@ -96,7 +96,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task It_ends_also_while_the_server_is_away()
+    public async Task Shutdown_completes_while_the_server_is_unavailable()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task What_a_killed_process_had_read_is_handled_by_another_instance()
+    public async Task Another_instance_handles_the_pending_events_of_a_killed_process()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{killed}", 0, 20);
@@ -27,7 +27,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task A_running_handler_keeps_its_entry_from_becoming_idle()
+    public async Task Running_handler_keeps_its_entry_from_becoming_idle()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{refreshed}", 0, 1);
@@ -50,7 +50,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task Everything_of_a_dead_consumer_is_reclaimed_also_behind_a_long_head_that_is_being_worked_on()
+    public async Task Entries_of_a_dead_consumer_are_reclaimed_even_behind_many_active_entries()
     {
         const int Busy = 2500;
         const int Dead = 1200;
@@ -100,7 +100,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task An_instance_that_comes_back_under_its_name_finds_at_once_what_it_had_not_finished()
+    public async Task Instance_restarted_with_the_same_name_resumes_its_pending_events_immediately()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{resumed}", 0, 350);

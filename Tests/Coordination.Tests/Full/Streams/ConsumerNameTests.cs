@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Instances_of_one_process_have_names_of_their_own_and_handle_nothing_twice()
+    public async Task Instances_in_one_process_get_unique_names_and_handle_no_event_twice()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = 20, BatchSize = 1 };
@@ -37,7 +37,7 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Two_living_instances_under_one_name_are_noticed_by_both()
+    public async Task Two_running_instances_with_the_same_name_both_detect_the_conflict()
     {
         using var measured = new StreamMeasurements("{one-name}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -50,7 +50,7 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task A_predecessor_that_has_died_is_not_taken_for_a_living_instance()
+    public async Task Dead_instance_with_the_same_name_is_not_reported_as_a_conflict()
     {
         using var measured = new StreamMeasurements("{heir}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -68,7 +68,7 @@ public sealed class ConsumerNameTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task An_instance_that_has_stopped_does_not_show_that_it_lives()
+    public async Task Stopped_instance_sends_no_more_heartbeats()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var options = Stable();

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Killed_connections_and_a_failover_keep_each_effect_single_and_in_order()
+    public async Task Events_take_effect_once_and_in_order_despite_killed_connections_and_a_failover()
     {
         const int Count = 200;
         await using var one = await TestHost.StartAsync(redis.ConnectionString, app => FairCredits.AddTo(app, "fair"));
@@ -33,7 +33,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Events_of_a_crashed_instance_come_before_later_ones_with_their_key()
+    public async Task Events_of_a_crashed_instance_run_before_later_events_with_the_same_key()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -57,7 +57,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Trimming_keeps_a_backlog_and_a_full_server_still_drains_it()
+    public async Task Backlog_survives_trimming_and_drains_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -78,7 +78,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Group_with_fairness_keys_needs_only_the_rules_of_a_handler()
+    public async Task Group_with_fairness_keys_needs_only_the_ACL_rules_of_a_handler()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class GroupCreationTests
 {
     [Fact]
-    public async Task A_consumer_starts_and_reconnects_on_a_server_whose_memory_is_full()
+    public async Task Consumer_starts_and_reconnects_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -34,7 +34,7 @@ public sealed class GroupCreationTests
     }
 
     [Fact]
-    public async Task Group_that_starts_at_the_end_gets_the_events_that_precede_its_late_creation()
+    public async Task Group_created_late_still_gets_the_events_published_since_startup()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -55,7 +55,7 @@ public sealed class GroupCreationTests
     }
 
     [Fact]
-    public async Task A_consumer_needs_no_permission_to_create_a_group_that_exists()
+    public async Task Consumer_needs_no_permission_to_create_a_group_that_exists()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);

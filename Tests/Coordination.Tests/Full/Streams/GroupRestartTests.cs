@@ -9,7 +9,7 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData(1)]
     [InlineData(4)]
-    public async Task Restart_under_load_gives_each_event_one_effect_in_the_new_epoch(int partitions)
+    public async Task Group_restart_under_load_applies_each_event_once_in_the_new_epoch(int partitions)
     {
         const int Events = 600;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -44,7 +44,7 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Late_acknowledgement_from_the_old_epoch_does_not_finish_the_event_in_the_new_one()
+    public async Task Late_acknowledgement_from_before_a_group_restart_is_ignored()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (topic, late) = (Numbered.Topic("{late}"), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -79,7 +79,7 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Restart_is_refused_if_one_partition_lacks_events()
+    public async Task Restart_is_rejected_if_one_partition_lacks_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("trimmed", 2);

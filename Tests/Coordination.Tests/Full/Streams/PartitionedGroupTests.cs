@@ -12,7 +12,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     private const int Digits = 10;
 
     [Fact]
-    public async Task Shares_differ_by_one_at_most_a_short_time_after_instances_have_come_and_gone()
+    public async Task Partitions_are_rebalanced_evenly_soon_after_instances_join_or_leave()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("shares", 8);
@@ -71,7 +71,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task A_lost_lease_cancels_the_handler_and_another_owner_begins_with_its_entry()
+    public async Task Lost_partition_lease_cancels_the_handler_and_the_next_owner_retries_its_entry()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("robbed", 2);
@@ -102,7 +102,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task What_a_former_owner_does_late_has_no_effect()
+    public async Task Late_writes_of_a_former_partition_owner_have_no_effect()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("late", 2);
@@ -145,7 +145,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task A_new_owner_begins_with_what_others_have_left_however_short_it_is_idle()
+    public async Task New_partition_owner_handles_pending_entries_first_regardless_of_idle_time()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("estate", 2);
@@ -164,7 +164,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task New_owner_with_busy_handlers_keeps_a_large_backlog_in_order()
+    public async Task New_partition_owner_keeps_a_large_backlog_in_order_while_handlers_are_busy()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("backlog", 2);
@@ -185,7 +185,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Owner_returns_to_an_event_that_it_has_left_for_a_newer_instance()
+    public async Task Partition_owner_retries_an_event_that_it_had_left_for_a_newer_version()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("postponed", 2);
@@ -198,7 +198,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Event_that_a_late_read_took_is_handled_before_newer_ones()
+    public async Task Event_taken_by_a_late_read_of_a_former_owner_is_handled_before_newer_ones()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("late-read", 2);
@@ -220,7 +220,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task An_owner_that_gives_a_partition_back_ends_what_it_has_in_hand_and_the_next_waits_for_it()
+    public async Task Next_partition_owner_waits_until_the_previous_one_finishes_its_handlers()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("hand-over", 2);
@@ -252,7 +252,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Handlers_of_all_partitions_share_the_limit_and_a_queue_deletes_what_it_has_handled()
+    public async Task Partitions_share_the_concurrency_limit_and_queue_mode_deletes_handled_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("limited", 4);
@@ -274,7 +274,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Groups_and_retention_know_all_partitions()
+    public async Task Group_management_and_retention_cover_all_partitions()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("known", 4);

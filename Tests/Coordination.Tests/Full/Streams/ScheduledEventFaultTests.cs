@@ -12,7 +12,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     [InlineData(5)]
     [InlineData(6)]
     [InlineData(7)]
-    public async Task Each_event_arrives_once_if_the_appending_consumer_dies(int commands)
+    public async Task Scheduled_event_arrives_once_even_if_the_consumer_that_moves_it_dies(int commands)
     {
         var topic = Numbered.Topic($"{{dying-{commands}}}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -32,7 +32,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     }
 
     [Fact]
-    public async Task Message_wakes_a_consumer_for_an_earlier_event_and_an_idle_one_polls_every_five_seconds()
+    public async Task Consumer_wakes_for_an_earlier_scheduled_event_and_polls_every_five_seconds()
     {
         // The consumer's clock is stopped, so it never polls on its own.
         var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);

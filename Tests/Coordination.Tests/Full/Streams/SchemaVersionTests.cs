@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Two_versions_of_a_consumer_run_side_by_side_and_the_newer_one_handles_what_the_older_does_not_know()
+    public async Task Newer_consumer_handles_the_schema_versions_that_the_older_one_cannot_read()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // With MaxDeliveries = 1, the events would become dead letters if deliveries to the older instance counted.
@@ -28,7 +28,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     }
 
     [Fact]
-    public async Task A_newer_version_that_nobody_comes_to_know_goes_to_the_dead_letters_after_a_while()
+    public async Task Event_with_an_unsupported_newer_version_eventually_becomes_a_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Second("{unknown}"), new NamedParts("Alan", "Turing"));

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task What_a_group_does_is_counted_and_where_it_stands_is_shown()
+    public async Task Metrics_report_the_activity_and_backlog_of_a_group()
     {
         using var metrics = new StreamMeasurements("{measured}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -71,7 +71,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task Of_a_topic_with_partitions_each_is_shown_by_its_number()
+    public async Task Metrics_report_each_partition_of_a_topic_separately()
     {
         using var metrics = new StreamMeasurements("divided");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -97,7 +97,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task A_lag_that_the_server_does_not_know_is_unknown_and_not_zero()
+    public async Task Lag_that_the_server_cannot_compute_is_reported_as_unknown_instead_of_zero()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;
@@ -116,7 +116,7 @@ public sealed class StreamMetricsTests(RedisFixture redis) : IClassFixture<Redis
     }
 
     [Fact]
-    public async Task A_small_lag_is_counted_whatever_the_server_says()
+    public async Task Small_lag_is_counted_exactly_even_if_the_server_reports_a_wrong_value()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;

@@ -9,7 +9,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     private const int Block = 100;
 
     [Fact]
-    public async Task While_it_is_trimmed_all_the_time_a_stream_loses_nothing_that_a_group_needs()
+    public async Task Continuous_trimming_removes_no_entry_that_a_group_still_needs()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var trimmer = new StreamTrimmer(client.Deployment);

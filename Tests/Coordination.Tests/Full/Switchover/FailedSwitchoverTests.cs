@@ -9,7 +9,7 @@ public sealed class FailedSwitchoverTests
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task Writes_go_on_at_the_old_primary_when_Sentinel_refuses_the_promotion()
+    public async Task Writes_resume_on_the_old_primary_when_Sentinel_rejects_the_promotion()
     {
         // Sentinel never promotes a replica with priority 0, but reports this only after the switchover has paused the writes.
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, ServerSettings = ["replica-priority 0"] });
@@ -28,7 +28,7 @@ public sealed class FailedSwitchoverTests
     }
 
     [Fact]
-    public async Task Switchover_reports_a_possible_loss_if_the_old_primary_is_not_demoted_during_the_pause()
+    public async Task Switchover_reports_possible_loss_if_the_old_primary_is_not_demoted_in_time()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
         await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "default", "-replicaof", "-slaveof");

@@ -8,7 +8,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     : PlannedSwitchoverTestBase(redis), IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Under_writes_no_write_fails_none_is_lost_and_none_is_made_twice()
+    public async Task Switchover_under_load_neither_fails_nor_loses_nor_duplicates_writes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromSeconds(10) });
@@ -29,7 +29,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Commands_go_on_when_ROLE_is_unavailable_and_when_the_log_fails()
+    public async Task Commands_continue_when_ROLE_is_unavailable_or_the_logger_throws()
     {
         // Not all providers allow ROLE, and a connection string can disable it: "$ROLE=".
         await using var withoutRole = await TestClient.ConnectAsync(redis.ConnectionString,
@@ -55,7 +55,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_command_that_a_switchover_holds_back_can_be_cancelled_and_goes_on_when_the_last_of_two_is_over()
+    public async Task Command_paused_by_two_switchovers_can_be_cancelled_or_resumes_after_both()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

@@ -18,7 +18,7 @@ public sealed class TlsRefusalTests : IDisposable
 
     // Runs all cases in parallel, because each one retries until it times out.
     [Fact]
-    public Task Every_mistake_about_TLS_is_named() => Task.WhenAll(
+    public Task Each_TLS_misconfiguration_gets_a_specific_error() => Task.WhenAll(
         ServerShowsAsync("is for another name or address",
             (authority, directory) => authority.Write(directory, ["10.9.9.9", "redis.example"])),
         ServerShowsAsync("has expired", (authority, directory)
@@ -31,12 +31,12 @@ public sealed class TlsRefusalTests : IDisposable
     [Theory]
     [InlineData("127.0.0.1:1,sslCaFile=/no/such/file", "/no/such/file")]
     [InlineData("127.0.0.1:1,sslKeyFile=/no/such/file", "sslCertificateFile")]
-    public void A_connection_string_with_files_that_cannot_be_used_is_refused(string text, string said)
+    public void Connection_string_with_unusable_certificate_files_is_rejected(string text, string said)
         => Assert.Contains(
             said, Assert.Throws<ArgumentException>(() => RedisConnectionString.Parse(text)).Message, StringComparison.Ordinal);
 
     [Fact]
-    public void TLS_is_not_turned_off_beside_an_authority()
+    public void Connection_string_cannot_disable_TLS_and_also_specify_a_CA_file()
         => Assert.Throws<ArgumentException>(
             () => RedisConnectionString.Parse($"127.0.0.1:1,ssl=false,sslCaFile={TestRunTls.Certificates.CaFile}"));
 

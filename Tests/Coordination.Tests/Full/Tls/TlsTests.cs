@@ -12,7 +12,7 @@ public sealed class TlsTests
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task A_cluster_is_followed_over_TLS_and_its_nodes_send_each_other_keys()
+    public async Task Cluster_discovery_and_key_migration_work_over_TLS()
     {
         await using var cluster = await LocalCluster.StartAsync(
             RedisClusterTopology.Create(new() { Tls = TestRunTls.Certificates, ServerSettings = ["appendfsync no"] }));
@@ -30,7 +30,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Cluster_nodes_that_announce_a_host_name_need_a_certificate_for_the_name_only()
+    public async Task Cluster_node_that_announces_a_host_name_needs_a_certificate_only_for_that_name()
     {
         using var directory = new TemporaryDirectory();
         var tls = TestRunTls.Authority.Write(directory.Path, ["127.0.0.1"]);
@@ -56,7 +56,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Servers_and_Sentinels_that_ask_for_a_certificate_get_that_of_the_client()
+    public async Task Client_presents_its_certificate_to_servers_and_Sentinels_that_require_one()
     {
         await using var own = await OwnServers.StartAsync(new()
         {
@@ -75,7 +75,7 @@ public sealed class TlsTests
     /// Uses a slow link to simulate a busy machine. A client that abandons each connection attempt after one second would never connect.
     /// </summary>
     [Fact]
-    public async Task A_handshake_may_take_longer_than_the_pause_between_two_attempts()
+    public async Task TLS_handshake_may_take_longer_than_the_reconnect_interval()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0, Tls = TestRunTls.Certificates });
         await using var line = new RegionLink { Latency = TimeSpan.FromMilliseconds(700) };

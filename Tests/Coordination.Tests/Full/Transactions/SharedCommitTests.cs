@@ -9,7 +9,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     private readonly string _name = $"t{Guid.NewGuid():N}";
 
     [Fact]
-    public async Task Wait_for_the_replica_travels_with_the_commit()
+    public async Task WAIT_is_pipelined_with_the_commit()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         using var proxy = new FaultyProxy(own.ConnectionString);
@@ -31,7 +31,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Commits_share_a_call_and_each_has_its_own_outcome()
+    public async Task Commits_batched_into_one_call_each_get_their_own_outcome()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
@@ -62,7 +62,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Lost_reply_to_a_shared_call_leaves_one_effect_of_each_commit()
+    public async Task Each_batched_commit_takes_effect_once_when_the_reply_is_lost()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
@@ -78,7 +78,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Callers_of_a_hot_record_share_its_lock_in_any_order_of_reads(bool isReadFirst)
+    public async Task Transactions_on_a_hot_record_share_its_lock_regardless_of_read_order(bool isReadFirst)
     {
         const int Callers = 1000;
         using var proxy = new FaultyProxy(redis.ConnectionString);
@@ -100,7 +100,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task First_run_never_returns_a_value_from_a_commit_that_fails()
+    public async Task First_transaction_attempt_never_returns_a_value_from_a_failed_commit()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
@@ -134,7 +134,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Commit_that_may_exceed_memory_carries_no_other_past_the_limit()
+    public async Task Commit_exempt_from_the_memory_limit_does_not_exempt_others_in_its_batch()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
         await using var host = await StartAsync(own.ConnectionString);
@@ -160,7 +160,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Transaction_that_only_deletes_can_wait_for_its_lock_on_a_full_Redis()
+    public async Task Delete_only_transaction_can_wait_for_its_lock_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
         await using var host = await StartAsync(own.ConnectionString);
@@ -178,7 +178,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Commit_that_is_too_large_fails_no_other()
+    public async Task Oversized_commit_does_not_fail_other_commits()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, Sentinels = 0 });
         await using var host = await StartAsync($"{own.ConnectionString},allowAdmin=true");

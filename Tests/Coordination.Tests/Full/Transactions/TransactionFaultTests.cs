@@ -10,7 +10,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     private readonly string _name = $"t{Guid.NewGuid():N}";
 
     [Fact]
-    public async Task Lost_reply_leaves_one_effect_even_if_another_writer_came_in_between()
+    public async Task Commit_takes_effect_once_after_a_lost_reply_even_if_another_writer_intervenes()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
@@ -26,7 +26,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Attempt_that_the_network_delayed_does_nothing_after_its_retry()
+    public async Task Commit_attempt_delayed_by_the_network_has_no_effect_after_its_retry()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);
@@ -51,7 +51,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Commit_that_needs_no_receipt_writes_nothing()
+    public async Task Commit_that_fails_its_read_check_stores_no_receipt()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
@@ -77,7 +77,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Full_server_refuses_a_whole_commit_but_allows_reads_and_deletions()
+    public async Task Server_that_is_out_of_memory_rejects_commits_but_allows_reads_and_deletions()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var host = await StartAsync(own.ConnectionString);
@@ -94,7 +94,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Missing_permission_for_the_last_change_prevents_the_first()
+    public async Task Commit_writes_nothing_if_one_of_its_changes_lacks_permission()
     {
         await using var admin = await StartAsync(redis.ConnectionString);
         await admin.Database.ExecuteAsync("ACL", "SETUSER", _name, "on", ">secret", "~*", "&*", "+@all", "-xadd");

@@ -12,7 +12,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     : ClusterFailureTestBase(redis, output), IClassFixture<ClusterFixture>
 {
     [Fact]
-    public async Task A_primary_that_is_frozen_and_wakes_after_another_was_promoted_gets_no_write_and_nothing_acknowledged_is_lost()
+    public async Task Frozen_primary_gets_no_writes_after_its_replacement_and_no_data_is_lost()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -51,7 +51,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     /// Switches over three times. The third switchover must wait, because it needs votes from nodes that have voted recently.
     /// </summary>
     [Fact]
-    public Task Planned_switchovers_can_follow_one_another() => SwitchOverAsync(turns: 3);
+    public Task Planned_switchovers_can_run_back_to_back() => SwitchOverAsync(turns: 3);
 
     [Fact]
     public async Task Switchover_does_not_wait_forever_for_old_votes_to_expire()
@@ -75,7 +75,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task A_write_whose_WAIT_ends_with_a_planned_switchover_is_the_new_primarys_to_acknowledge_and_not_in_doubt()
+    public async Task Write_whose_WAIT_is_cut_off_by_a_switchover_is_retried_on_the_new_primary()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var tag = Tags.OfAll(redis.Cluster)[0];
@@ -99,7 +99,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     }
 
     [Fact]
-    public async Task A_shard_without_a_living_node_fails_alone_and_is_there_again_when_it_is_restarted()
+    public async Task Dead_shard_fails_only_its_own_keys_and_recovers_after_a_restart()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

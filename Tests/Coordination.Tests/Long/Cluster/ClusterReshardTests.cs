@@ -8,10 +8,10 @@ public sealed class ClusterReshardTests(ClusterFixture redis, ITestOutputHelper 
     : ClusterReshardTestBase(redis, output)
 {
     [Fact]
-    public Task A_thousand_slots_move_under_load_and_nothing_fails_is_lost_doubled_or_out_of_order()
+    public Task Moving_1000_slots_under_load_causes_no_failure_loss_duplicate_or_reordering()
         => MoveUnderLoadAsync(1000, redis.Cluster.Topology.Primaries[0], redis.Cluster.Topology.Primaries[1]);
 
     [Valkey9Fact]
-    public Task Slots_migrate_atomically_under_load_and_nothing_fails_is_lost_doubled_or_out_of_order()
+    public Task Atomic_slot_migration_causes_no_failure_loss_duplicate_or_reordering()
         => MoveUnderLoadAsync(500, redis.Cluster.Topology.Primaries[1], redis.Cluster.Topology.Primaries[2], isAtomic: true);
 }

@@ -11,7 +11,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis) : IClassFix
     private string Forced => $"{redis.ConnectionString},failover=forced";
 
     [Fact]
-    public async Task A_primary_that_is_frozen_is_left_to_the_cluster()
+    public async Task Frozen_primary_does_not_trigger_a_forced_failover()
     {
         await redis.Cluster.WaitUntilCompleteAsync();
         await using var client = await TestClient.ConnectAsync(Forced);
@@ -32,7 +32,7 @@ public sealed class ForcedFailoverTests(PatientClusterFixture redis) : IClassFix
 
     /// <summary>Tests a forced failover away from a running primary, as if both witnesses were wrong.</summary>
     [Fact]
-    public async Task A_living_primary_that_is_replaced_by_force_loses_nothing_that_a_replica_has_acknowledged()
+    public async Task Forced_failover_of_a_live_primary_loses_no_replicated_write()
     {
         await redis.Cluster.WaitUntilCompleteAsync();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -6,14 +6,14 @@ namespace AspireRedis.Coordination.Tests.Long.Conformance;
 public sealed class NaiveConsumerTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Theory]
-    [InlineData(nameof(ConformanceCases.A_retry_loses_nothing_wherever_the_process_dies), Flaw.RequeuesInTwoSteps, "survives a crash")]
-    [InlineData(nameof(ConformanceCases.A_slow_handler_does_not_block_the_entries_behind_it), Flaw.HandlesOneAtATime,
+    [InlineData(nameof(ConformanceCases.Retry_loses_no_event_whenever_the_process_crashes), Flaw.RequeuesInTwoSteps, "survives a crash")]
+    [InlineData(nameof(ConformanceCases.Slow_handler_does_not_block_the_entries_behind_it), Flaw.HandlesOneAtATime,
         "after the slow one")]
-    [InlineData(nameof(ConformanceCases.A_subscription_survives_a_server_that_hangs_for_longer_than_the_timeouts), Flaw.EndsAtErrors,
+    [InlineData(nameof(ConformanceCases.Subscription_survives_a_server_that_hangs_longer_than_the_timeouts), Flaw.EndsAtErrors,
         "after the server hangs")]
-    [InlineData(nameof(ConformanceCases.A_subscription_goes_on_at_a_promoted_replica_that_lacks_the_group), Flaw.CreatesGroupOnce,
+    [InlineData(nameof(ConformanceCases.Subscription_continues_on_a_promoted_replica_that_lacks_the_consumer_group), Flaw.CreatesGroupOnce,
         "on the new primary")]
-    public async Task A_case_passes_without_its_flaw_and_fails_with_it(string name, Flaw flaw, string message)
+    public async Task Conformance_case_fails_only_when_its_bug_is_injected(string name, Flaw flaw, string message)
     {
         await RunAsync(name, Flaw.None, Eventually.DefaultBound);
 

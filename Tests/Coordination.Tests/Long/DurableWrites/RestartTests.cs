@@ -9,7 +9,7 @@ public sealed class RestartTests(SentinelFixture redis) : IClassFixture<Sentinel
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(90);
 
     [Fact]
-    public async Task Each_node_one_by_one_and_all_at_once_lose_nothing_that_was_acknowledged()
+    public async Task Rolling_and_simultaneous_restarts_lose_no_acknowledged_write()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

@@ -15,10 +15,11 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     private static readonly RedisScript s_add = RedisScript.Load<TestClient>("add", repeatable: true);
 
     [Fact]
-    public Task A_frozen_replica_is_required_until_Sentinels_report_it_down_and_again_after_it_thaws() => LostReplicaAsync(isFrozen: true);
+    public Task Frozen_replica_must_acknowledge_writes_unless_Sentinels_report_it_down()
+        => LostReplicaAsync(isFrozen: true);
 
     [Fact]
-    public async Task One_that_is_set_aside_does_not_acknowledge_for_one_that_could_be_promoted()
+    public async Task Acknowledgement_from_a_replica_that_cannot_be_promoted_is_not_sufficient()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -54,7 +55,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_replica_that_follows_again_is_waited_for_before_the_Sentinels_know()
+    public async Task Writer_waits_for_a_reconnected_replica_before_Sentinels_report_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -77,7 +78,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task What_is_acknowledged_is_on_a_replica_that_was_promoted_although_its_primary_lives()
+    public async Task Acknowledged_writes_are_on_a_replica_promoted_while_its_primary_is_alive()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -108,7 +109,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_connection_that_is_opened_after_a_replica_was_promoted_waits_for_it_too()
+    public async Task Connection_opened_after_a_promotion_also_waits_for_the_promoted_replica()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);
@@ -138,7 +139,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Failovers_lose_nothing_that_was_acknowledged_to_many_writers()
+    public async Task Failovers_lose_no_acknowledged_write_with_many_concurrent_writers()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

@@ -6,7 +6,7 @@ public sealed class PrimaryFollowerTests(SentinelFixture redis)
     : PrimaryFollowerTestBase(redis), IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task An_attempt_to_connect_to_a_node_that_was_left_is_given_up()
+    public async Task Connection_attempt_to_a_former_primary_is_abandoned()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString,
             configure: o => o.ConnectTimeout = 10 * (int)s_bound.TotalMilliseconds);

@@ -9,7 +9,7 @@ public sealed class RedisFailureTests
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task A_failover_under_min_replicas_to_write_fails_no_append()
+    public async Task No_append_fails_during_a_failover_with_min_replicas_to_write()
     {
         await using var own = await OwnServers.StartAsync(new() { ServerSettings = ["min-replicas-to-write 1"] });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

@@ -14,7 +14,7 @@ public sealed class SentinelReplacementTests
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task After_the_Sentinels_were_replaced_writes_are_durable_without_a_lost_replica_and_the_primary_is_followed()
+    public async Task Durable_writes_and_failover_still_work_after_all_Sentinels_are_replaced()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions());
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -40,7 +40,7 @@ public sealed class SentinelReplacementTests
     }
 
     [Fact]
-    public async Task A_switchover_counts_the_Sentinels_that_there_are_and_not_the_addresses_that_it_was_given()
+    public async Task Switchover_counts_the_actual_Sentinels_and_not_the_configured_addresses()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions());
         var options = ConfigurationOptions.Parse(own.ConnectionString);

@@ -4,6 +4,6 @@ namespace AspireRedis.Coordination.Tests.Long.Jobs;
 public sealed class OccurrenceModelTests : OccurrenceModelTestBase
 {
     [Fact]
-    public void Occurrences_match_the_model_in_all_zones_across_clock_changes_and_downtimes()
+    public void Job_schedule_matches_the_reference_model_in_all_time_zones_despite_downtime()
         => Assert.True(Check(TimeZoneInfo.GetSystemTimeZones()) > 200, "The system's time zone database is incomplete.");
 }

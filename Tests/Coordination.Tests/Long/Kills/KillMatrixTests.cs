@@ -25,7 +25,8 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     [InlineData(Mail, CrashPoint.InHandler, "consumer, in the handler before the effect")]
     [InlineData(Mail, CrashPoint.AfterEffect, "consumer, after the effect before the acknowledgement")]
     [InlineData(Mail, CrashPoint.AfterAcknowledgement, "consumer, after the acknowledgement")]
-    public async Task A_consumer_that_is_killed_at_a_step(string kind, CrashPoint point, string fault)
+    public async Task No_event_is_lost_when_a_consumer_is_killed_at_any_step(
+        string kind, CrashPoint point, string fault)
     {
         using var folder = new TemporaryDirectory();
         var mails = folder.Path;
@@ -48,7 +49,7 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     [Theory]
     [InlineData(State)]
     [InlineData(Mail)]
-    public async Task A_consumer_of_several_that_is_killed_at_any_moment(string kind)
+    public async Task No_event_is_lost_when_one_of_several_consumers_is_killed_at_random(string kind)
     {
         using var folder = new TemporaryDirectory();
         var mails = folder.Path;
@@ -73,7 +74,7 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     }
 
     [Fact]
-    public async Task A_server_with_an_append_only_file_that_is_killed_and_started_again()
+    public async Task No_event_is_lost_when_a_server_with_an_append_only_file_is_killed()
     {
         const int Kills = 3;
         using var folder = new TemporaryDirectory();
@@ -101,7 +102,7 @@ public sealed class KillMatrixTests(KillMatrix matrix, RedisFixture redis) : ICl
     }
 
     [Fact]
-    public async Task A_primary_that_is_killed_and_replaced_by_a_replica()
+    public async Task No_event_is_lost_when_the_primary_is_killed_and_a_replica_is_promoted()
     {
         using var folder = new TemporaryDirectory();
         var mails = folder.Path;

@@ -17,7 +17,7 @@ public sealed class ScheduledEventKillTests
     private static readonly TestTopic<WorkItem> s_topic = new("{scheduled}");
 
     [Fact]
-    public async Task Each_event_arrives_once_and_never_early_although_consumers_and_primaries_are_killed()
+    public async Task Scheduled_events_arrive_once_and_never_early_despite_killed_processes()
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions());
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);
@@ -72,7 +72,7 @@ public sealed class ScheduledEventKillTests
 
     /// <summary>Checks that the test above would find a mistake that is common in other implementations.</summary>
     [Fact]
-    public async Task A_crash_between_append_and_removal_is_caught()
+    public async Task Check_detects_a_crash_between_appending_and_removing_a_scheduled_event()
     {
         await using var servers = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);

@@ -9,7 +9,7 @@ public sealed class LeaseFailoverTests(SentinelFixture redis) : IClassFixture<Se
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(90);
 
     [Fact]
-    public async Task Everybody_gets_through_a_failover_during_contention_and_tokens_still_rise()
+    public async Task All_contenders_survive_a_failover_and_fencing_tokens_keep_increasing()
     {
         const int Contenders = 20;
         var options = new LeaseOptions { Ttl = TimeSpan.FromSeconds(5), WaitTimeout = s_bound };

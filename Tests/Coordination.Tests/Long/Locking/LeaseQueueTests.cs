@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Long.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_process_that_is_frozen_while_queued_costs_one_claim_time_and_queues_again_when_it_thaws()
+    public async Task Frozen_waiter_is_skipped_after_one_handoff_timeout_and_requeues_on_resuming()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -29,7 +29,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_process_that_died_with_the_lease_and_with_waiters_costs_its_TTL_and_one_claim_time()
+    public async Task Dead_process_with_a_lease_and_waiters_costs_one_TTL_and_one_handoff_timeout()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var puppet = PuppetProcess.Start("queue", [redis.ConnectionString, "all-dead", "10"]);
@@ -45,7 +45,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_waiter_does_not_sleep_for_the_TTL_of_an_owner_that_has_gone()
+    public async Task Waiter_does_not_wait_for_the_TTL_of_a_holder_that_is_already_gone()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var held = await client.Leases.AcquireAsync("mixed", s_long);
@@ -63,7 +63,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task The_releaser_may_die_after_it_has_handed_over_to_a_dead_waiter()
+    public async Task Queue_recovers_when_a_holder_dies_after_handing_off_to_a_dead_waiter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("two-dead:{default}", "somebody");
@@ -85,7 +85,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Cancellation_that_meets_the_hand_over_leaves_nothing_behind()
+    public async Task Cancellation_during_a_handoff_leaves_no_keys()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -122,7 +122,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Waits_that_run_out_during_the_hand_over_leave_nothing_behind()
+    public async Task Timeouts_during_a_handoff_leave_no_keys()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -142,7 +142,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Fifty_contenders_of_two_processes_exclude_each_other_and_win_equally_often()
+    public async Task Fifty_contenders_in_two_processes_get_exclusive_and_fair_access()
     {
         const int Contenders = 50;
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -178,7 +178,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task A_client_that_takes_the_lease_between_claim_and_confirmation_delays_the_waiters_and_no_more()
+    public async Task Client_that_takes_the_lease_during_a_handoff_only_delays_the_waiters()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -7,7 +7,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task Waiters_that_come_and_go_on_one_connection_do_not_unsubscribe_one_another()
+    public async Task Waiters_that_share_a_connection_do_not_unsubscribe_each_other()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // If a waiter lost its subscription, it would wait for the whole TTL, and the test would time out.

@@ -8,7 +8,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
     private const int Processes = 3;
 
     [Fact]
-    public async Task No_interval_gives_more_than_a_block_for_each_process_beyond_the_limit()
+    public async Task Limit_is_exceeded_by_at_most_one_block_of_permits_per_process()
     {
         var limit = new TokenBucketLimit { Policy = "block-crowd", TokenLimit = 200, TokensPerPeriod = 500, BlockSize = 10 };
         // Uses three connections.

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Long.RateLimiting;
 public sealed class LimitFailoverTests(SentinelFixture redis, ITestOutputHelper output) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task A_failover_is_not_fatal_and_costs_at_most_the_permits_that_no_replica_had()
+    public async Task Limiter_survives_a_failover_and_loses_count_of_only_unreplicated_permits()
     {
         const int Limit = 3000;
         var limit = new FixedWindowLimit

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Long.RateLimiting;
 public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Fifty_callers_of_three_processes_never_get_more_of_a_token_bucket()
+    public async Task Fifty_callers_in_three_processes_never_exceed_a_token_bucket_limit()
     {
         var limit = new TokenBucketLimit { Policy = "crowd-bucket", TokenLimit = 20, TokensPerPeriod = 100 };
         var crowd = await Crowd.RunAsync(redis.ConnectionString, limit, s_run);
@@ -20,7 +20,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task Nor_of_a_sliding_window()
+    public async Task Fifty_callers_in_three_processes_never_exceed_a_sliding_window_limit()
     {
         var limit = new SlidingWindowLimit { Policy = "crowd-sliding", PermitLimit = 50, Window = TimeSpan.FromMilliseconds(500) };
         var crowd = await Crowd.RunAsync(redis.ConnectionString, limit, s_run);
@@ -31,7 +31,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task Nor_of_fixed_windows()
+    public async Task Fifty_callers_in_three_processes_never_exceed_a_fixed_window_limit()
     {
         var limit = new FixedWindowLimit { Policy = "crowd-fixed", PermitLimit = 50, Window = TimeSpan.FromMilliseconds(500) };
         var crowd = await Crowd.RunAsync(redis.ConnectionString, limit, s_run);
@@ -41,7 +41,7 @@ public sealed class TimedLimitTests(RedisFixture redis) : TimedLimitTestBase, IC
     }
 
     [Fact]
-    public async Task Weights_count_as_many()
+    public async Task Weighted_request_consumes_as_many_permits_as_its_weight()
     {
         var limit = new TokenBucketLimit { Policy = "crowd-weights", TokenLimit = 20, TokensPerPeriod = 100 };
         var crowd = await Crowd.RunAsync(redis.ConnectionString, limit, s_run, weight: 10);

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Long.Streams;
 public sealed class ConsumerGroupRetryTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task A_backoff_longer_than_MinIdle_is_kept_while_its_instance_lives()
+    public async Task Backoff_longer_than_MinIdle_is_honored_while_its_instance_is_alive()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{patient}", 0, 1);

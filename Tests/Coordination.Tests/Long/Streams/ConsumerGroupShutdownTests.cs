@@ -11,7 +11,7 @@ public sealed class ConsumerGroupShutdownTests(RedisFixture redis) : IClassFixtu
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(30);
 
     [Fact]
-    public async Task Stopping_at_any_moment_ends_within_the_bound_and_loses_nothing()
+    public async Task Shutdown_at_any_moment_finishes_in_time_and_loses_no_event()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{any-moment}");

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Long.Streams;
 public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task What_a_living_process_works_on_longer_than_MinIdle_is_left_to_it()
+    public async Task Event_is_not_reclaimed_from_a_live_handler_that_runs_longer_than_MinIdle()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("{slow}");

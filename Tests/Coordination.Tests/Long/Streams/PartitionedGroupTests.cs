@@ -10,7 +10,7 @@ public sealed class PartitionedGroupTests
     private const int Digits = 10;
 
     [Fact]
-    public async Task The_order_of_a_key_holds_over_the_group_while_instances_come_and_go_and_are_killed_and_frozen()
+    public async Task Events_of_a_key_stay_in_order_while_instances_join_leave_crash_and_freeze()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

@@ -7,7 +7,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     : PlannedSwitchoverTestBase(redis), IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task A_node_that_is_primary_again_does_not_wait_for_the_replicas_that_it_once_had()
+    public async Task Node_promoted_again_does_not_wait_for_its_former_replicas()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -28,7 +28,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task A_Sentinel_in_TILT_which_would_promote_half_a_minute_later_is_not_asked()
+    public async Task Switchover_skips_a_Sentinel_in_TILT_mode()
     {
         // By default, the switchover uses the first Sentinel.
         var tilted = redis.Redis.Topology.Sentinels[0];

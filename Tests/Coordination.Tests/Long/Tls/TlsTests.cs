@@ -12,7 +12,7 @@ public sealed class TlsTests
     private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task Leases_streams_and_durable_writes_go_on_over_TLS_through_a_switchover_and_a_failover()
+    public async Task Leases_streams_and_durable_writes_survive_switchover_and_failover_over_TLS()
     {
         await using var own = await OwnServers.StartAsync(new()
         {

@@ -17,7 +17,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
         => EndpointTable.Documented.Select(r => new object[] { r.Service, r.Method, r.Route, r.Who });
 
     [Fact]
-    public void The_table_of_the_docs_has_each_endpoint_of_each_service()
+    public void Access_table_in_the_docs_lists_every_endpoint_of_every_service()
     {
         var actual = EndpointTable.Sort(shop.Names.SelectMany(s => shop.EndpointsOf(s).Select(e => EndpointTable.RowOf(s, e))));
         Assert.True(actual.Count > 30 && actual.SequenceEqual(EndpointTable.Documented),
@@ -26,7 +26,8 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
 
     [Theory]
     [MemberData(nameof(Endpoints))]
-    public async Task An_endpoint_answers_to_those_of_the_table_and_to_nobody_else(string service, string method, string route, string who)
+    public async Task Each_endpoint_allows_only_the_callers_listed_in_the_access_table(
+        string service, string method, string route, string who)
     {
         foreach (var (caller, token, isAllowed) in new[]
         {
@@ -54,7 +55,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
-    public async Task A_token_counts_when_its_issuer_made_it_for_the_shop_and_it_is_not_over()
+    public async Task Token_is_accepted_only_with_a_valid_issuer_audience_and_lifetime()
     {
         using var foreign = RSA.Create(2048);
         foreach (var (token, status) in new[]
@@ -73,7 +74,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
-    public async Task Audit_log_has_the_changes_of_operators()
+    public async Task Audit_log_records_changes_made_by_operators()
     {
         var mark = Guid.NewGuid().ToString("N");
         using (var done = await SendAsync("Orders.Api", "DELETE", $"/orders/{mark}", shop.Issuer.Issue("ann", "shop.operator")))
@@ -86,7 +87,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
-    public async Task What_is_not_there_is_not_there_for_anybody()
+    public async Task Unknown_path_or_method_gets_404_or_405_without_authentication()
     {
         using var nothing = await SendAsync("Orders.Api", "GET", "/no/such/place", null);
         await nothing.AssertProblemAsync(HttpStatusCode.NotFound);
@@ -101,7 +102,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     [InlineData("Origin", "http://evil.example", true)]
     [InlineData("Origin", "null", true)]
     [InlineData("Origin", "https://localhost", false)]
-    public async Task A_page_of_another_site_changes_nothing_and_may_read(string header, string value, bool isRefused)
+    public async Task Cross_site_requests_can_read_but_not_write(string header, string value, bool isRefused)
     {
         foreach (var method in new[] { HttpMethod.Post, HttpMethod.Get })
         {
@@ -122,7 +123,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     [InlineData(Customer, false)]
     [InlineData("89", true)]
     [InlineData(null, false)]
-    public async Task A_customer_with_a_token_orders_as_himself_only(string? customer, bool isRefused)
+    public async Task Authenticated_customer_cannot_order_as_another_user(string? customer, bool isRefused)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, "/orders");
         request.Headers.Authorization = customer is null ? null : new AuthenticationHeaderValue("Bearer", shop.Issuer.Issue(customer));
@@ -135,7 +136,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
-    public async Task A_name_that_is_not_ours_is_not_answered()
+    public async Task Request_with_an_unknown_Host_header_is_rejected()
     {
         // Simulates DNS rebinding, in which the host name of an attacker's page resolves to this address, so that the browser considers
         // both the same origin.
@@ -145,7 +146,7 @@ public sealed class AccessTests(DeployedShop shop) : IClassFixture<DeployedShop>
     }
 
     [Fact]
-    public async Task Every_answer_tells_browsers_that_it_is_no_page()
+    public async Task Every_API_response_has_restrictive_security_headers()
     {
         foreach (var (path, status) in new[] { ("/health", HttpStatusCode.OK), ("/system", HttpStatusCode.Unauthorized), ("/nothing", HttpStatusCode.NotFound) })
         {

@@ -10,7 +10,7 @@ public sealed class FloodTests(ShopFixture fixture) : FloodTestBase(fixture), IC
     public Task Hostile_connections_do_not_stop_the_orders_of_others() => AssertServedAsync(attackers: 60, connections: 40, orders: 5);
 
     [Fact]
-    public async Task One_address_cannot_take_the_connections_of_others()
+    public async Task One_IP_address_cannot_exhaust_the_connection_limit()
     {
         await using var service = await _shop.StartAnotherAsync(
             ShopSystem.OrdersApi, KeyValuePair.Create("Requests__MaxConnections", (string?)"50"));
@@ -26,7 +26,7 @@ public sealed class FloodTests(ShopFixture fixture) : FloodTestBase(fixture), IC
     }
 
     [Fact]
-    public async Task Visitors_have_separate_shares_of_the_live_streams_behind_Orders_Api()
+    public async Task Each_visitor_has_a_separate_quota_of_proxied_live_streams()
     {
         // Each address may use a tenth of these streams, which is one stream.
         await using var inventory = await _shop.StartAnotherAsync(

@@ -67,7 +67,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Shop_returns_from_five_power_cuts_with_every_accepted_order()
+    public async Task Shop_keeps_every_accepted_order_through_five_power_failures()
     {
         await _shop.StartAsync();
 
@@ -92,7 +92,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Server_cuts_off_an_unfinished_write_but_waits_if_there_is_other_damage()
+    public async Task Server_truncates_an_incomplete_write_but_does_not_start_with_other_corruption()
     {
         string[] tails = ["", @"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$9\r\nabc", @"*1\r\n$5\r\nMULTI\r\n*3\r"];
         await _shop.StartAsync();
@@ -113,7 +113,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Interrupted_rotation_and_repeated_restore_do_no_harm()
+    public async Task Interrupted_password_rotation_and_repeated_restore_do_no_harm()
     {
         await _shop.StartAsync();
 
@@ -131,7 +131,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Restore_refuses_a_damaged_file_and_accepts_a_copy_of_the_volume()
+    public async Task Restore_rejects_a_damaged_file_and_accepts_a_copy_of_the_volume()
     {
         await _shop.StartAsync();
 
@@ -150,7 +150,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Backups_are_pruned_refuse_the_data_disk_and_restore_up_to_a_time()
+    public async Task Backups_are_pruned_need_a_separate_disk_and_support_point_in_time_restore()
     {
         await _shop.StartAsync();
 
@@ -170,7 +170,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Health_of_the_proxy_shows_each_outage()
+    public async Task Proxy_health_endpoint_reports_each_outage()
     {
         var health = $"DOMAIN=localhost:$PORT; ({Readme("see problems")} || true) | grep '^{{\"status\":\"";
         await _shop.StartAsync();
@@ -191,7 +191,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     [ComposeTheory]
     [InlineData("", "true")]
     [InlineData("--cluster-enabled yes --cluster-announce-ip $address", "own cluster addslotsrange 0 16383")]
-    public async Task One_setting_replaces_the_server_by_your_own(string options, string setup)
+    public async Task One_setting_switches_the_deployment_to_an_external_Redis_server(string options, string setup)
     {
         await _shop.StartAsync();
 
@@ -216,7 +216,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Each_alert_of_one_machine_fires_when_its_fault_happens()
+    public async Task Each_single_machine_alert_fires_when_its_fault_occurs()
     {
         var port = PortAllocator.Next();
         await _shop.StartAsync($"COMPOSE_PROFILES=alerts\nPROMETHEUS_PORT={port}\nREDIS_MAXMEMORY=100mb");

@@ -45,7 +45,8 @@ public sealed class RandomFailureTests(ITestOutputHelper output)
     [InlineData("8.8", 16)]
     [InlineData("8.8", 21)]
     [InlineData("8.8", 26)]
-    public async Task Five_random_sequences_lose_no_order_and_leave_failover_working(string version, int firstSeed)
+    public async Task Five_random_failure_sequences_lose_no_order_and_leave_failover_working(
+        string version, int firstSeed)
     {
         await using var shop = new ComposeShop();
         await shop.StartHostsAsync(version);

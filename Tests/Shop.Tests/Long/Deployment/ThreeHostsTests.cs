@@ -16,7 +16,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
     public Task DisposeAsync() => _shop.DisposeAsync().AsTask();
 
     [ComposeFact]
-    public async Task Primary_that_lost_its_data_does_not_wipe_the_replicas()
+    public async Task Primary_that_lost_its_data_does_not_wipe_its_replicas()
     {
         await _shop.StartHostsAsync();
 
@@ -80,7 +80,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Runbook_replaces_damaged_data_and_an_empty_Sentinel_file_does_no_harm()
+    public async Task Runbook_repairs_damaged_data_and_an_empty_Sentinel_file_is_harmless()
     {
         await _shop.StartHostsAsync();
         await _shop.RunAsync("docker kill $(nodes 1); echo damage | append 1; : >../sentinel/sentinel.conf; docker start $(nodes 1)");
@@ -110,7 +110,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Backup_skips_a_stale_server_and_restore_reaches_every_server()
+    public async Task Backup_skips_a_stale_server_and_restore_updates_every_server()
     {
         await _shop.StartHostsAsync();
 

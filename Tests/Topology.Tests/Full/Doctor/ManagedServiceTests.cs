@@ -12,7 +12,8 @@ public sealed class ManagedServiceTests : ManagedServiceTestBase
     [ProgramTheory(RequiredProgram.Python)]
     [InlineData("elasticache-serverless", NoWait)]
     [InlineData("amr-enterprise", "")]
-    public Task Each_feature_works_or_names_what_is_missing(string profile, string missing) => TryAsync(profile, missing);
+    public Task Each_feature_works_on_a_managed_service_or_reports_what_is_missing(string profile, string missing)
+        => TryAsync(profile, missing);
 
     [ProgramTheory(RequiredProgram.Python)]
     [InlineData("noeviction", "")]

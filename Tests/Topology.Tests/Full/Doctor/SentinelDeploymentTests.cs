@@ -46,7 +46,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     public static TheoryData<string> Elsewhere => [.. s_elsewhere.Keys];
 
     [Fact]
-    public async Task Nothing_is_wrong_with_what_this_library_configures()
+    public async Task Doctor_finds_no_problem_in_the_default_deployment()
     {
         var (exitCode, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
 
@@ -71,7 +71,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("keep-alive", "tcp-keepalive", "0")]
     // Makes the server also listen on an address that this machine does not have. Other machines can therefore not connect to the server.
     [InlineData("no-password", "bind", "127.0.0.1 -198.51.100.1")]
-    public async Task A_setting_that_is_wrong_is_found(string id, string setting, string value)
+    public async Task Doctor_reports_a_wrong_server_setting(string id, string setting, string value)
     {
         var before = (string)((object?[])(await Redis[Redis.Topology.Primary].ExecuteAsync(default, "CONFIG", "GET", setting))!)[1]!;
         await SetAsync(setting, value);
@@ -88,7 +88,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [Theory]
     [InlineData("quorum", "quorum", "1", "2")]
     [InlineData("down-after", "down-after-milliseconds", "1500", "2000")]
-    public async Task A_setting_of_a_Sentinel_that_is_wrong_is_found(string id, string setting, string value, string before)
+    public async Task Doctor_reports_a_wrong_Sentinel_setting(string id, string setting, string value, string before)
     {
         var sentinel = Redis[Redis.Topology.Sentinels[1]];
         await sentinel.ExecuteAsync(default, "SENTINEL", "SET", Service, setting, value);
@@ -104,7 +104,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     [Theory]
     [MemberData(nameof(Elsewhere))]
-    public async Task What_is_wrong_elsewhere_is_found(string id)
+    public async Task Doctor_reports_problems_other_than_settings(string id)
     {
         var deployment = await Examination.ReadAsync(fixture.ConnectionString);
 
@@ -113,7 +113,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
 
     [Fact]
-    public async Task A_service_that_may_do_everything_or_lacks_something_is_found()
+    public async Task Doctor_reports_a_service_user_with_too_many_or_too_few_permissions()
     {
         var primary = Redis[Redis.Topology.Primary];
         await using (await ConnectAsync("Orders"))
@@ -138,11 +138,11 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     }
 
     [Fact]
-    public async Task Servers_that_are_reached_without_Sentinels_are_found_from_any_of_them()
+    public async Task Doctor_discovers_all_servers_from_any_one_of_them_without_Sentinels()
         => Assert.Equal(["no-sentinels"], await Examination.OfAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0])));
 
     [Fact]
-    public async Task Examination_changes_nothing_in_the_deployment()
+    public async Task Doctor_changes_nothing_in_the_deployment()
     {
         var primary = Redis[Redis.Topology.Primary];
         await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "1000");
@@ -175,7 +175,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     }
 
     [Fact]
-    public async Task Nodes_that_are_gone_are_found()
+    public async Task Doctor_reports_unreachable_nodes()
     {
         var (one, other) = (Redis[Redis.Topology.Sentinels[0]], Redis[Redis.Topology.Sentinels[1]]);
         one.Kill();

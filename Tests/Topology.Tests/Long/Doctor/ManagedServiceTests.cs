@@ -24,6 +24,6 @@ public sealed class ManagedServiceTests : ManagedServiceTestBase
     [InlineData("tokens-cluster", "durability Replica: .*0 of 1.*")]
     [InlineData("redis-6", "start: The server runs Redis 6.0.14, .*")]
     [InlineData("no-streams", "start: This library needs streams, .*unknown command.*")]
-    public Task Each_feature_works_or_names_what_is_missing_on_the_other_services(string profile, string missing)
+    public Task Each_feature_works_on_other_managed_services_or_reports_what_is_missing(string profile, string missing)
         => TryAsync(profile, missing);
 }

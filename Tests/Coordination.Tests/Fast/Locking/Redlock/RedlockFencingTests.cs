@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking.Redlock;
 public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<RedlockFixture>
 {
     [Fact]
-    public async Task Tokens_rise_also_between_clients_whose_clocks_disagree()
+    public async Task Fencing_tokens_increase_across_clients_whose_clocks_disagree()
     {
         await using var right = await RedlockClient.ConnectAsync(redis.Redis);
         await using var fast = await RedlockClient.ConnectAsync(redis.Redis, clock: new SkewedClock(TimeSpan.FromHours(3)));
@@ -19,7 +19,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task One_node_that_knows_the_last_token_is_enough()
+    public async Task Fencing_tokens_increase_when_only_one_node_has_the_last_token()
     {
         await using var fast = await RedlockClient.ConnectAsync(redis.Redis, clock: new SkewedClock(TimeSpan.FromHours(1)));
         await using var right = await RedlockClient.ConnectAsync(redis.Redis);
@@ -41,7 +41,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Tokens_rise_by_the_clock_when_every_node_has_forgotten_the_last_one()
+    public async Task Fencing_tokens_increase_by_the_clock_when_all_nodes_lost_the_last_token()
     {
         await using var client = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);
@@ -54,7 +54,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Node_that_refuses_a_low_token_keeps_the_last_token_for_another_day()
+    public async Task Node_that_rejects_a_low_token_keeps_its_last_token_for_another_day()
     {
         await using var client = await TestClient.ConnectAsync(redis.Redis.Topology.LockNodeConnectionStrings[0]);
         await client.Database.StringSetAsync("{refused}:fence", "9 8", TimeSpan.FromMinutes(1));

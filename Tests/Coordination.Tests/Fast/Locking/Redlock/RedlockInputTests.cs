@@ -21,7 +21,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
 
     [Theory]
     [MemberData(nameof(RefusedNodes), DisableDiscoveryEnumeration = true)]
-    public void Nodes_that_cannot_be_used_are_refused(string[] nodes, string complaint)
+    public void Invalid_Redlock_nodes_are_rejected(string[] nodes, string complaint)
     {
         var options = new RedlockOptions();
         foreach (var node in nodes)
@@ -34,7 +34,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
     }
 
     [Fact]
-    public void Options_out_of_range_are_refused()
+    public void Options_out_of_range_are_rejected()
     {
         (RedlockOptions Options, string Name)[] refused =
         [
@@ -70,7 +70,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
     [Theory]
     [InlineData(',')]
     [InlineData(';')]
-    public async Task The_nodes_come_from_a_connection_string(char separator)
+    public async Task Redlock_nodes_are_read_from_a_connection_string(char separator)
     {
         await using var services = Services(string.Join(separator, redis.Redis.Topology.LockNodeConnectionStrings));
         var leases = services.GetRequiredKeyedService<ILeaseProvider>("locks");
@@ -80,7 +80,7 @@ public sealed class RedlockInputTests(RedlockFixture redis) : IClassFixture<Redl
     }
 
     [Fact]
-    public async Task Without_nodes_the_setting_is_named()
+    public async Task Error_names_the_missing_setting_when_no_nodes_are_configured()
     {
         await using var services = Services(null);
         var thrown = Assert.Throws<InvalidOperationException>(() => services.GetRequiredKeyedService<ILeaseProvider>("locks"));

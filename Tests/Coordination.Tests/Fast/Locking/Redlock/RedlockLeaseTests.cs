@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking.Redlock;
 public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBase(redis), IClassFixture<RedlockFixture>
 {
     [Fact]
-    public async Task A_lease_is_on_all_nodes_excludes_others_and_is_given_back_everywhere()
+    public async Task Redlock_lease_is_exclusive_and_is_acquired_and_released_on_all_nodes()
     {
         await using var one = await ConnectAsync();
         await using var other = await ConnectAsync();
@@ -25,7 +25,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_majority_is_enough_and_what_others_hold_stays_theirs()
+    public async Task Majority_of_nodes_is_enough_and_keys_of_other_holders_are_left_untouched()
     {
         await using var client = await ConnectAsync();
         Assert.All(await SetAsync(client, "minority", "them", 2), Assert.True);
@@ -46,7 +46,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     [InlineData(2, 0)]
     [InlineData(3, 1)]
     [InlineData(4, 1)]
-    public async Task A_majority_of_any_number_of_nodes(int nodes, int mayBeMissing)
+    public async Task Redlock_requires_a_majority_for_any_node_count(int nodes, int mayBeMissing)
     {
         var resource = $"nodes:{nodes}";
         await using var client = await ConnectAsync(o =>
@@ -65,7 +65,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_waiter_is_told_of_the_release_and_does_not_wait_for_the_TTL()
+    public async Task Waiter_is_notified_of_a_release_before_the_TTL_expires()
     {
         await using var one = await ConnectAsync();
         await using var other = await ConnectAsync();
@@ -81,7 +81,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_waiter_outlasts_a_split_vote_of_which_nobody_tells()
+    public async Task Waiter_retries_after_a_split_vote_without_being_notified()
     {
         await using var client = await ConnectAsync();
         var ttl = TimeSpan.FromMinutes(5);
@@ -129,7 +129,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task Callers_of_one_process_are_served_in_their_order()
+    public async Task Callers_in_one_process_are_served_in_arrival_order()
     {
         await using var client = await ConnectAsync();
         var options = new LeaseOptions { WaitTimeout = TimeSpan.FromSeconds(60) };
@@ -151,7 +151,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_cancelled_acquire_leaves_nothing_behind()
+    public async Task Cancelled_acquire_leaves_nothing_behind()
     {
         await using var client = await ConnectAsync();
         for (var i = 0; i < 20; i++)
@@ -185,7 +185,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_disposed_provider_refuses_and_ends_its_waits()
+    public async Task Disposed_provider_rejects_new_calls_and_ends_pending_waits()
     {
         await using var one = await ConnectAsync();
         await using var other = await ConnectAsync();

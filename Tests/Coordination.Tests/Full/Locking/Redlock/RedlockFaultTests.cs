@@ -9,7 +9,7 @@ public sealed class RedlockFaultTests
     private static readonly LeaseOptions s_once = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task With_three_of_five_killed_it_fails_and_says_why_and_works_again_when_they_are_back()
+    public async Task Acquire_fails_with_a_reason_while_three_of_five_nodes_are_down()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -33,7 +33,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task A_lease_is_lost_when_a_majority_dies_and_kept_when_it_is_back_in_time()
+    public async Task Lease_is_lost_when_a_majority_dies_unless_the_nodes_return_in_time()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -49,7 +49,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task Frozen_nodes_are_not_waited_for_and_what_they_were_asked_is_undone_when_they_wake()
+    public async Task Frozen_nodes_are_skipped_and_their_late_locks_are_released_when_they_resume()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -71,7 +71,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task What_slow_nodes_take_is_taken_from_the_validity()
+    public async Task Time_spent_on_slow_nodes_is_subtracted_from_the_lease_validity()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync(o => o.NodeTimeout = TimeSpan.FromSeconds(20));
@@ -88,7 +88,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task A_majority_that_answers_when_the_TTL_is_over_gives_no_lease()
+    public async Task Acquire_fails_when_the_majority_replies_after_the_TTL()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -103,7 +103,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task A_slow_minority_is_not_waited_for()
+    public async Task Acquire_does_not_wait_for_a_slow_minority()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -120,7 +120,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task A_node_that_refuses_is_named_with_its_reason()
+    public async Task Error_names_a_node_that_rejected_the_request_and_its_reason()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         await using var client = await nodes.ConnectAsync();

@@ -8,7 +8,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     private static readonly LeaseOptions s_once = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task A_holder_is_renewed_at_nodes_that_came_back_empty_although_somebody_tried_in_vain_there()
+    public async Task Renewal_restores_the_lease_on_emptied_nodes_despite_a_failed_rival_attempt()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);
@@ -25,7 +25,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task A_try_in_vain_whose_answers_come_late_leaves_nothing_behind_either()
+    public async Task Failed_attempt_with_late_replies_leaves_no_keys()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);
@@ -46,7 +46,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task A_renewal_does_not_bring_back_a_lease_that_was_handed_on()
+    public async Task Renewal_does_not_restore_a_lease_that_passed_to_another_holder()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);

@@ -8,7 +8,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
         "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
     [Fact]
-    public async Task Other_Redlock_clients_are_excluded_and_exclude_us()
+    public async Task Lease_is_mutually_exclusive_with_other_Redlock_clients()
     {
         await using var client = await ConnectAsync();
         await using (await client.Leases.AcquireAsync("theirs"))
@@ -32,7 +32,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_waiter_gets_the_lease_of_a_holder_that_died_when_its_TTL_is_over()
+    public async Task Waiter_gets_the_lease_of_a_dead_holder_when_its_TTL_expires()
     {
         await using var client = await ConnectAsync();
         foreach (var node in client.Nodes)
@@ -44,7 +44,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_wait_ends_in_time_and_leaves_nothing_behind()
+    public async Task Wait_times_out_on_time_and_leaves_no_keys()
     {
         await using var one = await ConnectAsync();
         await using var other = await ConnectAsync();
@@ -58,7 +58,7 @@ public sealed class RedlockLeaseTests(RedlockFixture redis) : RedlockLeaseTestBa
     }
 
     [Fact]
-    public async Task A_lease_whose_provider_is_disposed_is_lost_and_dispose_does_not_throw()
+    public async Task Lease_is_lost_and_disposes_safely_after_its_provider_is_disposed()
     {
         await using var client = await ConnectAsync();
         var lease = await client.Leases.AcquireAsync("orphaned", new LeaseOptions { Ttl = TimeSpan.FromMilliseconds(500) });

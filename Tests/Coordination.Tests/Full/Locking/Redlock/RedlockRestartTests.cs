@@ -8,7 +8,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     private static readonly TimeSpan s_maxTtl = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task The_reason_is_told_and_the_option()
+    public async Task Error_for_recently_restarted_nodes_names_the_reason_and_the_MaxTtl_option()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         await using var client = await nodes.ConnectAsync(o => StayOut(o, s_maxTtl));
@@ -22,7 +22,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     }
 
     [Fact]
-    public async Task A_node_whose_scripts_are_flushed_is_asked_for_its_age_and_counts_again()
+    public async Task Node_votes_again_after_a_script_flush_once_its_uptime_is_checked()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         await using var client = await nodes.ConnectAsync();
@@ -36,7 +36,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     }
 
     [Fact]
-    public async Task Two_names_of_one_server_are_not_two_nodes()
+    public async Task Two_addresses_of_the_same_server_do_not_count_as_two_nodes()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         await using var client = await nodes.ConnectAsync(o =>

@@ -7,7 +7,7 @@ public sealed class RedlockFaultTests
     private static readonly LeaseOptions s_once = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task Two_of_five_may_be_killed_during_the_lease_and_before()
+    public async Task Redlock_tolerates_two_of_five_nodes_dying_before_or_during_a_lease()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -33,7 +33,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task With_a_frozen_majority_it_fails_in_bounded_time_and_leaves_nothing_behind()
+    public async Task Acquire_fails_in_bounded_time_and_leaves_no_keys_when_a_majority_is_frozen()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
@@ -59,7 +59,7 @@ public sealed class RedlockFaultTests
     }
 
     [Fact]
-    public async Task A_release_reaches_nodes_that_could_not_be_reached_when_they_can()
+    public async Task Release_reaches_unreachable_nodes_after_they_recover()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();

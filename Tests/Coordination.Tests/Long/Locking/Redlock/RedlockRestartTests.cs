@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Long.Locking.Redlock;
 public sealed class RedlockRestartTests : RedlockRestartTestBase
 {
     [Fact]
-    public async Task A_restarted_node_that_counts_at_once_lets_a_second_holder_in()
+    public async Task Restarted_node_allows_a_second_holder_if_it_may_vote_immediately()
     {
         // Shows what would happen if restarted nodes could vote immediately. In the tests below, restarted nodes must wait before they
         // vote.
@@ -27,7 +27,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     }
 
     [Fact]
-    public async Task A_restarted_node_stays_out_for_those_who_knew_it_and_for_newcomers()
+    public async Task Recently_restarted_node_is_excluded_by_both_existing_and_new_clients()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         var shortly = TimeSpan.FromSeconds(8);
@@ -62,7 +62,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     }
 
     [Fact]
-    public async Task A_renewal_gives_the_lease_to_nodes_that_came_back_empty()
+    public async Task Renewal_restores_the_lease_on_nodes_that_restarted_empty()
     {
         await using var nodes = await RedlockNodes.StartAsync();
         await using var client = await nodes.ConnectAsync();
