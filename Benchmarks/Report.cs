@@ -15,7 +15,7 @@ internal static class Report
         page.AppendLine();
         page.AppendLine(CultureInfo.InvariantCulture,
             $"`dotnet run -c Release --project Benchmarks -- {suite.Name}{(quick ? " --quick" : "")}`, "
-            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. A ratio is against bare commands of the same run.");
+            + $"{DateTime.UtcNow:yyyy-MM-dd}, {Environment.ProcessorCount} cores. [What the names mean](README.md)");
         page.AppendLine();
         page.AppendLine("| name | value | unit | target |");
         page.AppendLine("|---|---:|---|---|");
