@@ -88,6 +88,10 @@ public sealed class RedisAccessRules
             .Locks("lock:recurring-job-*:{default}:indexes")
             .WithMarks([.. names.Select(name => $"job:{name}")]);
 
+    /// <summary>Allows running the relay of an outbox. Also allow <see cref="Publishes"/> for its events.</summary>
+    /// <param name="name">The name that was passed to <c>AddOutboxAndInbox</c>.</param>
+    public RedisAccessRules Outbox(string name) => Locks($"leader:outbox:{name}").Channels("*outbox-wake");
+
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>
     public RedisAccessRules RateLimits() => Locks("ratelimit:");
 

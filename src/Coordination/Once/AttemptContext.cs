@@ -11,7 +11,7 @@ public abstract record AttemptContext
 
     internal UnitOfWork? Work { private get; init; }
 
-    private protected UnitOfWork Attempt => Work ?? throw new InvalidOperationException(
+    internal UnitOfWork Attempt => Work ?? throw new InvalidOperationException(
         "This context cannot write, because it belongs to a batch or was not created by the library. In a batch handler, use "
         + "batch.CommitAsync. To test a handler or a job, use UseInMemoryRedis.");
 

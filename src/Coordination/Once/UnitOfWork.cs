@@ -94,6 +94,15 @@ internal class UnitOfWork : IDisposable
         CancellationToken cancellationToken)
         => Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
 
+    /// <summary>Runs a final commit in another system, which keeps its own mark.</summary>
+    /// <inheritdoc cref="CommitAsync"/>
+    public Task<bool> CommitElsewhereAsync(Func<Task<bool>> commit) => Writes.RunFinalAsync(async () =>
+    {
+        var isApplied = await commit().ConfigureAwait(false);
+        HasCommitted = true;
+        return isApplied;
+    });
+
     /// <summary>Makes the final commit, also after the attempt has ended, and stores the bytes that its function returns.</summary>
     /// <inheritdoc cref="CommitAsync"/>
     public async Task<bool> FinishAsync(

@@ -340,7 +340,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
     }
 
-    private void Add(Change change, PartitionLayout? layout)
+    public void Add(Change change, PartitionLayout? layout)
     {
         lock (_lock)
         {
