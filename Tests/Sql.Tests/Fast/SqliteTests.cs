@@ -1,0 +1,7 @@
+using AspireRedis.Sql.Tests.Cases;
+
+namespace AspireRedis.Sql.Tests.Fast;
+
+public sealed class SqliteOutboxTests() : OutboxCases(TestDatabase.Sqlite());
+
+public sealed class SqliteInboxTests() : InboxCases(TestDatabase.Sqlite());

@@ -1,0 +1,9 @@
+using AspireRedis.Sql.Tests.Cases;
+
+namespace AspireRedis.Sql.Tests.Full;
+
+public sealed class PostgresOutboxTests(PostgresFixture postgres)
+    : OutboxCases(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>;
+
+public sealed class PostgresInboxTests(PostgresFixture postgres)
+    : InboxCases(TestDatabase.On(postgres)), IClassFixture<PostgresFixture>;

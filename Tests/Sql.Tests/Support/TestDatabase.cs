@@ -1,0 +1,29 @@
+using Npgsql;
+
+namespace AspireRedis.Sql.Tests.Support;
+
+/// <summary>The database of one test.</summary>
+public sealed class TestDatabase(Action<DbContextOptionsBuilder> use, Action dispose) : IDisposable
+{
+    public static TestDatabase Sqlite()
+    {
+        var directory = new TemporaryDirectory();
+        var connection = $"Data Source={Path.Combine(directory.Path, "test.db")};Pooling=false";
+        return new TestDatabase(options => options.UseSqlite(connection), directory.Dispose);
+    }
+
+    public static TestDatabase On(PostgresFixture postgres)
+    {
+        var connection = $"{postgres.ConnectionString};Database=test_{Guid.NewGuid():N}";
+        return new TestDatabase(options => options.UseNpgsql(connection), () =>
+        {
+            // PostgreSQL stops only after all clients have disconnected.
+            using var pooled = new NpgsqlConnection(connection);
+            NpgsqlConnection.ClearPool(pooled);
+        });
+    }
+
+    public void Use(DbContextOptionsBuilder options) => use(options);
+
+    public void Dispose() => dispose();
+}
