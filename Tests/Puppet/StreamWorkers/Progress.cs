@@ -9,7 +9,7 @@ namespace AspireRedis.Puppet.StreamWorkers;
 public sealed record Progress(int Count = 0, int? FirstWrong = null)
 {
     /// <summary>Returns the name of the records that belong to a stream.</summary>
-    public static string NameOf(string stream) => $"progress-{stream.Trim('{', '}')}";
+    public static string NameOf(string stream) => "progress-" + string.Concat(stream.Split('{', '}'));
 
     public static Task AdvanceAsync(EventContext context, Numbered message, CancellationToken cancellationToken)
         => context.CommitAsync(async tx =>
