@@ -93,8 +93,7 @@ internal sealed class RecurringJobState
             abandoned.Crashes++;
             End(abandoned.Token, new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."), options, now);
 
-            // The time of the crash is unknown. If the next occurrence is overdue too, no instance has run for long.
-            abandoned.RetryAt = options.Missed == MissedOccurrences.Skip && NextRun() < now ? NextRun() : now;
+            abandoned.RetryAt = RetryTimeAfterCrash(abandoned, options, now);
         }
         SkipLateRetry(options, now);
         Open ??= TakeNext(options, now);
@@ -134,6 +133,20 @@ internal sealed class RecurringJobState
             Open = null;
         }
         Open?.IsCancelled = true;
+    }
+
+    /// <summary>Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.</summary>
+    private static DateTimeOffset RetryTimeAfterCrash(OpenOccurrence crashed, RecurringJobOptions options, DateTimeOffset now)
+    {
+        if (options.Missed != MissedOccurrences.Skip)
+        {
+            return now;
+        }
+
+        // Only a time limit shows for how long the run may have been alive.
+        var runTime = options.TimeLimit == Timeout.InfiniteTimeSpan ? TimeSpan.Zero : options.TimeLimit;
+        var dueAt = crashed.StartedAt + runTime + options.Lease.Ttl + options.RetryDelay;
+        return dueAt < now ? dueAt : now;
     }
 
     private CronSchedule Schedule() => new(Cron, TimeZone, IdOf(Name, Argument));

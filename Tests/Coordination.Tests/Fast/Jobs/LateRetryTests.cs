@@ -8,13 +8,21 @@ public sealed class LateRetryTests
     [InlineData(MissedOccurrences.Skip, false, 82 * 3600, false)]
     [InlineData(MissedOccurrences.Skip, true, 82 * 3600, false)]
     [InlineData(MissedOccurrences.Skip, false, 30, true)]
-    [InlineData(MissedOccurrences.Skip, true, 3600, true)]
+    [InlineData(MissedOccurrences.Skip, true, 30, true)]
+    [InlineData(MissedOccurrences.Skip, true, 3600, false)]
+    [InlineData(MissedOccurrences.Skip, true, 3600, true, 2)]
+    [InlineData(MissedOccurrences.Skip, true, 82 * 3600, false, 2)]
     [InlineData(MissedOccurrences.RunLatest, false, 82 * 3600, true)]
     public void Job_that_skips_does_not_repeat_an_interrupted_run_days_later(
-        MissedOccurrences missed, bool hasCrashed, int secondsLater, bool isRepeated)
+        MissedOccurrences missed, bool hasCrashed, int secondsLater, bool isRepeated, int timeLimitHours = 0)
     {
         var options = new RecurringJobOptions { Missed = missed, RetryDelay = TimeSpan.Zero };
-        var job = new RecurringJobState { Name = "nightly", Cron = "0 2 * * *", TimeZone = "UTC", HandledUntil = s_friday.AddHours(-1) };
+        if (timeLimitHours > 0)
+        {
+            options.TimeLimit = TimeSpan.FromHours(timeLimitHours);
+        }
+
+        var job = new RecurringJobState { Name = "weekly", Cron = "0 2 * * 5", TimeZone = "UTC", HandledUntil = s_friday.AddHours(-1) };
         Assert.True(job.TryStart(token: 1, Guid.NewGuid(), options, s_friday));
         if (!hasCrashed)
         {
