@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Runtime.ExceptionServices;
 
 namespace AspireRedis.Coordination;
@@ -10,7 +9,7 @@ internal sealed class AttemptWrites
     private const string Final = "";
 
     private readonly Lock _lock = new();
-    private readonly ConcurrentQueue<Task> _sentCommits = [];
+    private readonly List<Task> _sentCommits = [];
 
     // The writes that are running or have succeeded, by name. The result of a task is the write's exception.
     private readonly Dictionary<string, Task<Exception?>> _writes = [];
@@ -43,11 +42,16 @@ internal sealed class AttemptWrites
         lock (_lock)
         {
             _hasEnded = true;
+            if (_writes.Count == 0 && _sentCommits.Count == 0)
+            {
+                return;
+            }
+
             started = [.. _writes.Values];
         }
 
         var failure = await FindFailureAsync(started).ConfigureAwait(false);
-        await Task.WhenAll(_sentCommits).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await WhenCommitsEndAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (failure is not null)
         {
             ExceptionDispatchInfo.Throw(failure);
@@ -58,7 +62,13 @@ internal sealed class AttemptWrites
     public void Close() => _hasEnded = true;
 
     /// <summary>Makes the end of the attempt wait for a commit, even if its caller cancels.</summary>
-    public void AddSentCommit(Task commit) => _sentCommits.Enqueue(commit);
+    public void AddSentCommit(Task commit)
+    {
+        lock (_lock)
+        {
+            _sentCommits.Add(commit);
+        }
+    }
 
     /// <summary>Runs the final commit after the named writes that are still running.</summary>
     public Task<T> RunFinalAsync<T>(Func<Task<T>> commit) => RunNamedAsync(Final, async () =>
@@ -124,6 +134,14 @@ internal sealed class AttemptWrites
     {
         var failures = await Task.WhenAll(writes).ConfigureAwait(false);
         return Array.Find(failures, failure => failure is not null);
+    }
+
+    private Task WhenCommitsEndAsync()
+    {
+        lock (_lock)
+        {
+            return Task.WhenAll(_sentCommits);
+        }
     }
 
     private void ThrowIfRefused(string name)

@@ -22,8 +22,12 @@ internal sealed record MarkKeys(string Home, string Family, string Id)
 
     public string UnfinishedKey => $"handled:{Home}:{Family}:unfinished:{Owner}";
 
-    private string Hash { get; init; }
-        = Base64Url.EncodeToString(SHA256.HashData(Encoding.UTF8.GetBytes(Id)).AsSpan(0, 16));
+    // Most events are handled without marks, so the hash is computed on first use.
+    private string Hash
+    {
+        get => field ??= HashOf(Id);
+        init;
+    }
 
     public string KeyIn(string partition) => $"handled:{partition}:{Family}:{Hash}";
 
@@ -31,4 +35,10 @@ internal sealed record MarkKeys(string Home, string Family, string Id)
 
     /// <summary>Returns the keys of another member of <see cref="UnfinishedKey"/>.</summary>
     public MarkKeys OfMember(string homeKey) => this with { Hash = homeKey[^HashLength..] };
+
+    private static string HashOf(string id)
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(id));
+        return Base64Url.EncodeToString(hash.AsSpan(0, 16));
+    }
 }
