@@ -39,6 +39,9 @@ switch (args)
     case ["partitions", .. var rest]:
         await PartitionWorkerCommand.RunAsync(rest);
         break;
+    case ["tenants", .. var rest]:
+        await TenantWorkerCommand.RunAsync(rest);
+        break;
     case ["job", .. var rest]:
         await JobCommand.RunAsync(rest);
         break;
@@ -49,7 +52,7 @@ switch (args)
         break;
     default:
         Console.Error.WriteLine("lease | queue | permits | consume | child | port | bank | contend | stream-worker | partitions | job | "
-            + "region-operator | region-agent");
+            + "tenants | region-operator | region-agent");
         return 2;
 }
 return 0;
