@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
@@ -99,6 +101,72 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
             async () => await groups.ListBacklogsAsync("events:fair", "g") is [{ Count: 1 }], "the event is sorted");
         Assert.Equal(1, await groups.DeleteBacklogAsync("events:fair", "g", "a"));
         Assert.True(await groups.ResumeKeyAsync("events:fair", "g", "a"));
+    }
+
+    [Fact]
+    public async Task Group_whose_keys_are_all_paused_does_not_look_stopped()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{waiting}");
+        await client.PublishAsync(topic, new Numbered(1));
+        await client.Groups.CreateAsync("{waiting}", "g", StartPosition.Beginning);
+        await client.Groups.PauseKeyAsync("{waiting}", "g", "tenant");
+
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+
+        await Eventually.HoldsAsync(async () =>
+        {
+            var status = await client.Groups.DescribeAsync("{waiting}", "g");
+            Assert.True(status is { Lag: 1, Consumers: 1 }, $"{status}");
+            Assert.True(status.OldestPendingAge > TimeSpan.FromSeconds(2), $"{status}");
+            Assert.True(status.SilentFor < TimeSpan.FromSeconds(1), $"{status}");
+        }, "the instance shows that it is running");
+    }
+
+    [Fact]
+    public async Task Other_clients_see_the_true_delivery_count_of_a_fair_event()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{counted}");
+        await client.PublishAsync(topic, new Numbered(1));
+        var options = new ConsumerGroupOptions { Group = "g", RetryDelay = TimeSpan.FromMilliseconds(1) };
+        List<int> counts = [];
+
+        await using var group = new RunningGroup<Numbered>(client, topic, options, async (message, _) =>
+        {
+            var pending = await client.Database.StreamPendingMessagesAsync("{counted}", "g", 1, RedisValue.Null);
+            counts.Add(pending[0].DeliveryCount);
+            if (message.DeliveryCount < 3)
+            {
+                throw new IOException();
+            }
+        });
+
+        await group.AcknowledgedAsync(1);
+        Assert.Equal([1, 2, 3], counts);
+    }
+
+    [Fact]
+    public async Task Holding_back_a_group_also_stops_handlers_that_wait_for_a_permit()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("{held}");
+        await client.PublishAsync(topic, Enumerable.Range(0, 5).Select(number => new Numbered(number)));
+        var options = new ConsumerGroupOptions { Group = "g", MaxGroupRate = 5 };
+        var delay = TimeSpan.FromSeconds(3);
+        ConcurrentQueue<long> starts = [];
+
+        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) =>
+        {
+            starts.Enqueue(Stopwatch.GetTimestamp());
+            return starts.Count == 2 ? throw new RetryLaterException(delay, RetryScope.Group) : Task.CompletedTask;
+        });
+
+        await group.AcknowledgedAsync(5);
+        Assert.True(Stopwatch.GetElapsedTime(starts.ElementAt(1), starts.ElementAt(3)) > delay * 0.9);
     }
 
     private static TestTopic<Numbered> FairTopic(string name)

@@ -109,12 +109,32 @@ internal sealed record GroupContext(
     /// <inheritdoc cref="GroupLimits.AcquireAsync(CancellationToken)"/>
     public ValueTask<IDisposable?> WaitForPermitAsync(CancellationToken cancellationToken)
     {
-        return Limits is null && !Hold.IsActive ? default : WaitAsync();
+        if (Limits is null && !Hold.IsActive)
+        {
+            return default;
+        }
+
+        return WaitAsync();
 
         async ValueTask<IDisposable?> WaitAsync()
         {
-            await Hold.WaitAsync(cancellationToken).ConfigureAwait(false);
-            return Limits is null ? null : await Limits.AcquireAsync(cancellationToken).ConfigureAwait(false);
+            while (true)
+            {
+                await Hold.WaitAsync(cancellationToken).ConfigureAwait(false);
+                if (Limits is null)
+                {
+                    return null;
+                }
+
+                var permit = await Limits.AcquireAsync(cancellationToken).ConfigureAwait(false);
+                if (!Hold.IsActive)
+                {
+                    return permit;
+                }
+
+                // A handler has asked the group to wait while this one was waiting for its permit.
+                permit?.Dispose();
+            }
         }
     }
 

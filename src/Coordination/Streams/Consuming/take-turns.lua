@@ -180,5 +180,9 @@ take_turns()
 update_keys()
 
 local due = math.min(earliest(turns), earliest(delayed))
+if count > 0 and not entries[1] and due > now + 1000 then
+  -- This read returns nothing, but shows that the instance runs. Otherwise, a group whose keys must all wait would look dead.
+  redis.call('XREADGROUP', 'GROUP', group, consumer, 'STREAMS', stream, '18446744073709551615-0')
+end
 local wait = due < PAUSED and math.max(0, math.ceil(due - now)) or -1
 return { entries, tickets, deleted, wait, recovered, retries, 0, has_more and 1 or 0 }
