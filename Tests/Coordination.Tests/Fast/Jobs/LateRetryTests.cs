@@ -13,7 +13,7 @@ public sealed class LateRetryTests
     [InlineData(MissedOccurrences.Skip, true, 3600, true, 2)]
     [InlineData(MissedOccurrences.Skip, true, 82 * 3600, false, 2)]
     [InlineData(MissedOccurrences.RunLatest, false, 82 * 3600, true)]
-    public void Job_that_skips_does_not_repeat_an_interrupted_run_days_later(
+    public void Job_that_skips_missed_runs_does_not_retry_an_interrupted_run_days_later(
         MissedOccurrences missed, bool hasCrashed, int secondsLater, bool isRepeated, int timeLimitHours = 0)
     {
         var options = new RecurringJobOptions { Missed = missed, RetryDelay = TimeSpan.Zero };
