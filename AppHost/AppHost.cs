@@ -11,22 +11,39 @@ if (isProgram)
 }
 var withDashboard = !args.Contains("--no-dashboard");
 // Aspire would interpret the argument after --no-dashboard as its value.
-var builder = DistributedApplication.CreateBuilder(
-    new DistributedApplicationOptions { Args = [.. args.Where(a => a != "--no-dashboard")], DisableDashboard = !withDashboard });
+var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions
+{
+    Args = [.. args.Where(argument => argument != "--no-dashboard")],
+    DisableDashboard = !withDashboard,
+});
 try
 {
     var redis = builder.AddShopRedis();
     var regions = builder.AddShopRegions(redis);
     var keys = ShopKeys.Add(builder);
     var shop = new Shop(builder, keys);
-    var standby = regions is null ? null : new Shop(builder, keys, ShopRegionsExtensions.StandbyRegion).Use(regions, standby: true);
-    _ = regions is null ? shop.Use(redis) : shop.Use(regions, standby: false);
+    var projects = shop.Services.Values.ToList();
+    Shop? standby = null;
+    if (regions is null)
+    {
+        shop.Use(redis);
+    }
+    else
+    {
+        standby = new Shop(builder, keys, ShopRegionsExtensions.StandbyRegion);
+        standby.Use(regions, standby: true);
+        shop.Use(regions, standby: false);
+        projects.AddRange(standby.Services.Values);
+        projects.AddRange(builder.AddRegionAgents(regions));
+    }
     shop.AddCommands(keys);
 
-    foreach (var project in shop.Services.Values.Concat(standby?.Services.Values ?? []).Concat(builder.AddRegionAgents(regions)))
+    foreach (var project in projects)
     {
         // The services use plain HTTP here. Without this call, Aspire warns about an untrusted developer certificate at each start.
-        project.WithoutHttpsCertificate().WithHttpHealthCheck("/health").WithEnvironment("Authentication__OperatorKey", keys.Operator);
+        project.WithoutHttpsCertificate();
+        project.WithHttpHealthCheck("/health");
+        project.WithEnvironment("Authentication__OperatorKey", keys.Operator);
         if (!withDashboard)
         {
             // Otherwise, the exporter's retries would delay the shutdown.

@@ -15,8 +15,14 @@ namespace AspireRedis.AppHost;
 internal static class EndpointsFileExtensions
 {
     public static void WriteEndpointsFile(
-        this IDistributedApplicationBuilder builder, IResourceBuilder<IResourceWithConnectionString> redis, Shop shop, ShopKeys keys,
-        IResourceBuilder<RedisRegionsResource>? regions, Shop? standby, bool withDashboard, bool printsMessage)
+        this IDistributedApplicationBuilder builder,
+        IResourceBuilder<IResourceWithConnectionString> redis,
+        Shop shop,
+        ShopKeys keys,
+        IResourceBuilder<RedisRegionsResource>? regions,
+        Shop? standby,
+        bool withDashboard,
+        bool printsMessage)
     {
         if (builder.Configuration["Run:Directory"] is not { Length: > 0 } directory)
         {
@@ -28,7 +34,10 @@ internal static class EndpointsFileExtensions
         var mail = Path.Combine(directory, "mail");
         Directory.CreateDirectory(mail);
         Shop[] shops = standby is null ? [shop] : [shop, standby];
-        Array.ForEach(shops, one => one.Services[ShopService.Notifications].WithEnvironment("Mail__PickupFolder", mail));
+        foreach (var one in shops)
+        {
+            one.Services[ShopService.Notifications].WithEnvironment("Mail__PickupFolder", mail);
+        }
         var deployment = redis.Resource as RedisSentinelResource;
         var cluster = redis.Resource as RedisClusterResource;
 
@@ -45,7 +54,10 @@ internal static class EndpointsFileExtensions
         {
             try
             {
-                var resources = shops.SelectMany(one => one.Services.Values, (_, service) => (IResource)service.Resource).ToList();
+                var resources = shops
+                    .SelectMany(one => one.Services.Values)
+                    .Select(service => service.Resource)
+                    .ToList<IResource>();
                 resources.Add(regions is null ? redis.Resource : regions.Resource);
                 var notifications = services.GetRequiredService<ResourceNotificationService>();
                 await Task.WhenAll(resources.Select(resource => ReportWhenHealthyAsync(notifications, resource.Name, stopping)));
@@ -65,7 +77,8 @@ internal static class EndpointsFileExtensions
                 if (regions is not null && standby is not null)
                 {
                     // The file for eng/region contains the Redis users with all permissions.
-                    LocalRun.WritePrivateFile(control, JsonSerializer.Serialize(await regions.ControlSettingsAsync(stopping)));
+                    var settings = await regions.ControlSettingsAsync(stopping);
+                    LocalRun.WritePrivateFile(control, JsonSerializer.Serialize(settings));
                     endpoints.AddRange(UrlsOf(standby, "_STANDBY"));
                     endpoints.Add(("SENTINELS_STANDBY", AddressesOf(regions.Resource.Standby, RedisRole.Sentinel)));
                     endpoints.Add(("REDIS_SERVICE_STANDBY", regions.Resource.Standby.Options.ServiceName));
@@ -73,7 +86,8 @@ internal static class EndpointsFileExtensions
                 var text = StartMessage.Create(endpoints.ToDictionary());
                 await File.WriteAllTextAsync(message, text, stopping);
                 // This file comes last, because scripts wait for it and then read the others. The values are quoted for a POSIX shell.
-                LocalRun.WritePrivateFile(path, string.Concat(endpoints.Select(e => $"{e.Name}={Quote(e.Value)}\n")));
+                var lines = endpoints.Select(endpoint => $"{endpoint.Name}={Quote(endpoint.Value)}\n");
+                LocalRun.WritePrivateFile(path, string.Concat(lines));
                 if (printsMessage)
                 {
                     Console.Write(text);
@@ -92,23 +106,39 @@ internal static class EndpointsFileExtensions
     }
 
     /// <summary>Quotes a value for use in a POSIX shell.</summary>
-    public static string Quote(string value) => value.All(c => char.IsAsciiLetterOrDigit(c) || "_-./:,@%+=".Contains(c, StringComparison.Ordinal))
-        ? value : $"'{value.Replace("'", @"'\''", StringComparison.Ordinal)}'";
+    public static string Quote(string value)
+    {
+        if (value.All(c => char.IsAsciiLetterOrDigit(c) || "_-./:,@%+=".Contains(c, StringComparison.Ordinal)))
+        {
+            return value;
+        }
+        var escaped = value.Replace("'", @"'\''", StringComparison.Ordinal);
+        return $"'{escaped}'";
+    }
 
-    private static async Task ReportWhenHealthyAsync(ResourceNotificationService notifications, string name, CancellationToken stopping)
+    private static async Task ReportWhenHealthyAsync(
+        ResourceNotificationService notifications,
+        string name,
+        CancellationToken stopping)
     {
         await notifications.WaitForResourceHealthyAsync(name, WaitBehavior.WaitOnResourceUnavailable, stopping);
         // ./run finds this line in the log, and shows it.
         Console.WriteLine($"{name} is healthy");
     }
 
-    private static IEnumerable<(string, string)> UrlsOf(Shop shop, string suffix) => ShopService.All
-        .Select(service => ($"{service.User.ToUpperInvariant()}_URL{suffix}", shop.UrlOf(service)))
-        .Prepend(($"PAGE_URL{suffix}", $"{shop.UrlOf(ShopService.Orders)}/"));
+    private static IEnumerable<(string, string)> UrlsOf(Shop shop, string suffix)
+    {
+        yield return ($"PAGE_URL{suffix}", $"{shop.UrlOf(ShopService.Orders)}/");
+        foreach (var service in ShopService.All)
+        {
+            yield return ($"{service.User.ToUpperInvariant()}_URL{suffix}", shop.UrlOf(service));
+        }
+    }
 
     /// <summary>Returns the name and password of the Redis user with all permissions, for redis-cli and operators' tools.</summary>
     private static async Task<IEnumerable<(string, string)>> LoginsAsync(
-        IResourceBuilder<IResourceWithConnectionString> redis, IResourceBuilder<RedisRegionsResource>? regions,
+        IResourceBuilder<IResourceWithConnectionString> redis,
+        IResourceBuilder<RedisRegionsResource>? regions,
         CancellationToken cancellationToken)
     {
         if (regions is null)
@@ -125,19 +155,35 @@ internal static class EndpointsFileExtensions
             ("LOCK_PASSWORD", await regions.Resource.Witnesses.PasswordParameter!.GetValueAsync(cancellationToken) ?? ""),
         ];
 
-        static string Setting(string prefix, string? connectionString) => connectionString!.Split(',')
-            .First(word => word.StartsWith(prefix, StringComparison.Ordinal))[prefix.Length..];
+        static string Setting(string prefix, string? connectionString)
+        {
+            var settings = connectionString!.Split(',');
+            var setting = settings.First(word => word.StartsWith(prefix, StringComparison.Ordinal));
+            return setting[prefix.Length..];
+        }
     }
 
     private static string AddressesOf(RedisDeploymentResource? deployment, params RedisRole[] roles)
-        => string.Join(',', deployment?.Nodes.Where(n => roles.Contains(n.FirstRole)).Select(n => $"127.0.0.1:{n.PrimaryEndpoint.Port}") ?? []);
+    {
+        if (deployment is null)
+        {
+            return "";
+        }
+        var addresses = deployment.Nodes
+            .Where(node => roles.Contains(node.FirstRole))
+            .Select(node => $"127.0.0.1:{node.PrimaryEndpoint.Port}");
+        return string.Join(',', addresses);
+    }
 
     /// <summary>Returns the dashboard's URL with a login token. Without a token if the dashboard allows anonymous access.</summary>
     private static string DashboardUrl(IServiceProvider services)
     {
         // Does not use the setting, because with random ports, the dashboard listens on another port.
-        var url = services.GetRequiredService<DistributedApplicationModel>().Resources.OfType<IResourceWithEndpoints>()
-            .First(r => r.Name == "aspire-dashboard").GetEndpoints().First(e => e.EndpointName is "http" or "https").Url;
+        var model = services.GetRequiredService<DistributedApplicationModel>();
+        var dashboard = model.Resources
+            .OfType<IResourceWithEndpoints>()
+            .First(resource => resource.Name == "aspire-dashboard");
+        var url = dashboard.GetEndpoints().First(endpoint => endpoint.EndpointName is "http" or "https").Url;
         var token = services.GetRequiredService<IConfiguration>()["AppHost:BrowserToken"];
         return string.IsNullOrEmpty(token) ? url : $"{url}/login?t={token}";
     }

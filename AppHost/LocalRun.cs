@@ -28,7 +28,13 @@ internal static class LocalRun
     /// </summary>
     public static void AvoidTakenDashboardPorts()
     {
-        foreach (var name in (string[])["ASPNETCORE_URLS", "ASPIRE_DASHBOARD_OTLP_ENDPOINT_URL", "ASPIRE_RESOURCE_SERVICE_ENDPOINT_URL"])
+        string[] names =
+        [
+            "ASPNETCORE_URLS",
+            "ASPIRE_DASHBOARD_OTLP_ENDPOINT_URL",
+            "ASPIRE_RESOURCE_SERVICE_ENDPOINT_URL",
+        ];
+        foreach (var name in names)
         {
             if (Uri.TryCreate(Environment.GetEnvironmentVariable(name), UriKind.Absolute, out var url))
             {
@@ -42,9 +48,13 @@ internal static class LocalRun
     /// </summary>
     public static void AvoidTakenPorts(this IDistributedApplicationBuilder builder)
     {
-        foreach (var endpoint in builder.Resources.SelectMany(resource => resource.Annotations.OfType<EndpointAnnotation>()))
+        var endpoints = builder.Resources.SelectMany(resource => resource.Annotations.OfType<EndpointAnnotation>());
+        foreach (var endpoint in endpoints)
         {
-            endpoint.Port = endpoint is { UriScheme: "http", Port: { } port } && FreePortFrom(port) != port ? null : endpoint.Port;
+            if (endpoint is { UriScheme: "http", Port: { } port } && FreePortFrom(port) != port)
+            {
+                endpoint.Port = null;
+            }
         }
     }
 
@@ -64,6 +74,11 @@ internal static class LocalRun
         File.Move($"{path}.new", path, overwrite: true);
     }
 
-    private static int FreePortFrom(int port) => Enumerable.Range(port, 1000)
-        .Except(IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Select(listener => listener.Port)).First();
+    private static int FreePortFrom(int port)
+    {
+        var listeners = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
+        return Enumerable.Range(port, 1000)
+            .Except(listeners.Select(listener => listener.Port))
+            .First();
+    }
 }

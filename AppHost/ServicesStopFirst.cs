@@ -6,10 +6,14 @@ namespace AspireRedis.AppHost;
 /// <summary>
 /// Stops the services before Aspire stops everything else. Otherwise, Redis could stop before the services, which would then log errors.
 /// </summary>
-internal sealed class ServicesStopFirst(ResourceCommandService commands, DistributedApplicationModel model) : IHostedLifecycleService
+internal sealed class ServicesStopFirst(ResourceCommandService commands, DistributedApplicationModel model)
+    : IHostedLifecycleService
 {
     public Task StoppingAsync(CancellationToken cancellationToken)
-        => Task.WhenAll(model.Resources.OfType<DotnetProjectResource>().Select(service => StopAsync(service, cancellationToken)));
+    {
+        var services = model.Resources.OfType<DotnetProjectResource>();
+        return Task.WhenAll(services.Select(service => StopAsync(service, cancellationToken)));
+    }
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
@@ -23,5 +27,7 @@ internal sealed class ServicesStopFirst(ResourceCommandService commands, Distrib
 
     // Ignores the result, because Aspire stops all remaining processes anyway.
     private async Task StopAsync(DotnetProjectResource service, CancellationToken cancellationToken)
-        => await commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken);
+    {
+        await commands.ExecuteCommandAsync(service, KnownResourceCommands.StopCommand, cancellationToken);
+    }
 }

@@ -15,17 +15,22 @@ internal sealed class Shop
     /// </param>
     public Shop(IDistributedApplicationBuilder builder, ShopKeys keys, string? standbyRegion = null)
     {
-        Services = ShopService.All.ToDictionary(service => service, service => (standbyRegion is null
-            ? builder.AddDotnetProject(service.Name, $"../{service.Project}/{service.Project}.csproj")
-            : builder.AddProjectOnAnyPort($"{service.Name}-{standbyRegion}", service.Project)).WithRedisSettings());
+        Services = ShopService.All.ToDictionary(
+            service => service,
+            service => AddProject(builder, service, standbyRegion).WithRedisSettings());
         var inventory = Services[ShopService.Inventory];
         var orders = Services[ShopService.Orders];
-        orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page").WaitFor(inventory)
-            .WithService(inventory, ShopService.Inventory.Name);
-        orders.WithOperatorPage();
+        orders.WithUrlForEndpoint("http", url => url.DisplayText = "Page")
+            .WaitFor(inventory)
+            .WithService(inventory, ShopService.Inventory.Name)
+            .WithOperatorPage();
         foreach (var api in new[] { inventory, orders })
         {
-            api.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation { Url = "/scalar", DisplayText = "API reference" });
+            api.WithUrlForEndpoint("http", (EndpointReference _) => new ResourceUrlAnnotation
+            {
+                Url = "/scalar",
+                DisplayText = "API reference",
+            });
             api.WithEnvironment("Authentication__ServiceKey", keys.Service);
         }
         // With Aspire's default, always_on, Inventory.Api would also trace the requests for the live data of the page.
@@ -37,16 +42,33 @@ internal sealed class Shop
     public string UrlOf(ShopService service) => Services[service].GetEndpoint("http").Url;
 
     /// <summary>Connects all services to a Redis deployment without regions.</summary>
-    public Shop Use(IResourceBuilder<IResourceWithConnectionString> redis)
+    public void Use(IResourceBuilder<IResourceWithConnectionString> redis)
     {
-        Services.ToList().ForEach(service => service.Value.WithReference(redis.AsShopUser(service.Key.User), "redis").WaitFor(redis));
-        return this;
+        foreach (var (service, project) in Services)
+        {
+            project.WithReference(redis.AsShopUser(service.User), "redis");
+            project.WaitFor(redis);
+        }
     }
 
     /// <summary>Assigns all services to a region.</summary>
-    public Shop Use(IResourceBuilder<RedisRegionsResource> regions, bool standby)
+    public void Use(IResourceBuilder<RedisRegionsResource> regions, bool standby)
     {
-        Services.ToList().ForEach(service => service.Value.WithRegion(regions, standby, user: service.Key.User));
-        return this;
+        foreach (var (service, project) in Services)
+        {
+            project.WithRegion(regions, standby, user: service.User);
+        }
+    }
+
+    private static IResourceBuilder<DotnetProjectResource> AddProject(
+        IDistributedApplicationBuilder builder,
+        ShopService service,
+        string? standbyRegion)
+    {
+        if (standbyRegion is null)
+        {
+            return builder.AddDotnetProject(service.Name, $"../{service.Project}/{service.Project}.csproj");
+        }
+        return builder.AddProjectOnAnyPort($"{service.Name}-{standbyRegion}", service.Project);
     }
 }

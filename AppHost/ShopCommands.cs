@@ -12,23 +12,45 @@ internal static class ShopCommands
     public static void AddCommands(this Shop shop, ShopKeys keys)
     {
         var client = new ShopClient(shop, keys);
+        var inventory = shop.Services[ShopService.Inventory];
+        var orders = shop.Services[ShopService.Orders];
         var worker = shop.Services[ShopService.Notifications];
         var isSlow = false;
-        worker.WithEnvironment(context => context.EnvironmentVariables["Mail__PickupDelay"] = isSlow ? "00:00:20" : "00:00:00");
+        worker.WithEnvironment(context =>
+        {
+            context.EnvironmentVariables["Mail__PickupDelay"] = isSlow ? "00:00:20" : "00:00:00";
+        });
 
-        shop.Services[ShopService.Inventory].Add("seed", "Seed products", "BoxMultiple",
-            "Sets the name, price and stock of chair, table, lamp and sofa.", context => client.SeedAsync(null, context.CancellationToken));
-        shop.Services[ShopService.Orders]
-            .Add("sale", "Start a sale", "Flash", "50 buyers queue for 3 sofas. Watch redis.lock.waiters in inventory-api.",
-                context => client.SellSofasAsync(context.CancellationToken))
-            .Add("traffic", "Send steady traffic", "Cart", "Places five orders a second, for two minutes. Meanwhile, crash the Redis primary.",
-                context => client.SendTrafficAsync(120, context.CancellationToken));
-        worker
-            .Add("stop-consumer", "Stop under load", "Pause", "Stops this service during 40 s of orders. Watch redis.stream.lag in orders-api.",
-                context => DisturbAsync(context, KnownResourceCommands.StopCommand, KnownResourceCommands.StartCommand))
-            .Add("slow-consumer", "Slow down under load", "AnimalTurtle",
-                "Delays each email during 40 s of orders. Watch redis.stream.pending in orders-api.",
-                context => DisturbAsync(context, KnownResourceCommands.RestartCommand, KnownResourceCommands.RestartCommand));
+        inventory.Add(
+            name: "seed",
+            title: "Seed products",
+            icon: "BoxMultiple",
+            description: "Sets the name, price and stock of chair, table, lamp and sofa.",
+            context => client.SeedAsync(context.CancellationToken));
+        orders.Add(
+            name: "sale",
+            title: "Start a sale",
+            icon: "Flash",
+            description: "50 buyers queue for 3 sofas. Watch redis.lock.waiters in inventory-api.",
+            context => client.SellSofasAsync(context.CancellationToken));
+        orders.Add(
+            name: "traffic",
+            title: "Send steady traffic",
+            icon: "Cart",
+            description: "Places five orders a second, for two minutes. Meanwhile, crash the Redis primary.",
+            context => client.SendTrafficAsync(120, context.CancellationToken));
+        worker.Add(
+            name: "stop-consumer",
+            title: "Stop under load",
+            icon: "Pause",
+            description: "Stops this service during 40 s of orders. Watch redis.stream.lag in orders-api.",
+            context => DisturbAsync(context, KnownResourceCommands.StopCommand, KnownResourceCommands.StartCommand));
+        worker.Add(
+            name: "slow-consumer",
+            title: "Slow down under load",
+            icon: "AnimalTurtle",
+            description: "Delays each email during 40 s of orders. Watch redis.stream.pending in orders-api.",
+            context => DisturbAsync(context, KnownResourceCommands.RestartCommand, KnownResourceCommands.RestartCommand));
 
         async Task<string> DisturbAsync(ExecuteCommandContext context, string begin, string end)
         {
@@ -48,29 +70,47 @@ internal static class ShopCommands
     }
 
     /// <summary>Stores the products when there are none yet, so that new users can immediately place orders.</summary>
-    public static void SeedIfEmpty(this Shop shop, ShopKeys keys) => shop.Services[ShopService.Inventory].OnResourceReady(
-        async (resource, ready, token) =>
+    public static void SeedIfEmpty(this Shop shop, ShopKeys keys)
+    {
+        var client = new ShopClient(shop, keys);
+        shop.Services[ShopService.Inventory].OnResourceReady(async (resource, ready, token) =>
         {
             try
             {
-                var client = new ShopClient(shop, keys);
-                await (await client.IsEmptyAsync(token) ? client.SeedAsync(null, token) : Task.CompletedTask);
+                if (await client.IsEmptyAsync(token))
+                {
+                    await client.SeedAsync(token);
+                }
             }
             catch (HttpRequestException e)
             {
-                ready.Services.GetRequiredService<ResourceLoggerService>().GetLogger(resource).LogWarning(
+                var loggers = ready.Services.GetRequiredService<ResourceLoggerService>();
+                loggers.GetLogger(resource).LogWarning(
                     "Could not store the initial products: {Reason} Choose \"Seed products\" to try again.", e.Message);
             }
         });
+    }
 
-    private static IResourceBuilder<DotnetProjectResource> Add(
-        this IResourceBuilder<DotnetProjectResource> service, string name, string title, string icon, string description,
+    private static void Add(
+        this IResourceBuilder<DotnetProjectResource> service,
+        string name,
+        string title,
+        string icon,
+        string description,
         Func<ExecuteCommandContext, Task<string>> runAsync)
-        => service.WithCommand(name, title, async context => CommandResults.Success(await runAsync(context)), new CommandOptions
+    {
+        var options = new CommandOptions
         {
             Description = description,
             IconName = icon,
-            UpdateState = context => context.ResourceSnapshot.HealthStatus == HealthStatus.Healthy
-                ? ResourceCommandState.Enabled : ResourceCommandState.Disabled,
-        });
+            UpdateState = EnableIfHealthy,
+        };
+        service.WithCommand(name, title, async context => CommandResults.Success(await runAsync(context)), options);
+    }
+
+    private static ResourceCommandState EnableIfHealthy(UpdateCommandStateContext context)
+    {
+        var isHealthy = context.ResourceSnapshot.HealthStatus == HealthStatus.Healthy;
+        return isHealthy ? ResourceCommandState.Enabled : ResourceCommandState.Disabled;
+    }
 }

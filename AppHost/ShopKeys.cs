@@ -10,10 +10,18 @@ internal sealed record ShopKeys(IResourceBuilder<ParameterResource> Operator, IR
     private const int Length = 44;
 
     public static ShopKeys Add(IDistributedApplicationBuilder builder)
-        => new(AddKey(builder, "operator-key", "The API key for operators. Send it as 'Authorization: Bearer KEY'."),
+    {
+        return new ShopKeys(
+            AddKey(builder, "operator-key", "The API key for operators. Send it as 'Authorization: Bearer KEY'."),
             AddKey(builder, "service-key", "The API key for requests between Orders.Api and Inventory.Api."));
+    }
 
-    private static IResourceBuilder<ParameterResource> AddKey(IDistributedApplicationBuilder builder, string name, string description)
-        => builder.AddParameter(name, new GenerateParameterDefault { MinLength = Length, Special = false }, secret: true)
-            .WithDescription(description);
+    private static IResourceBuilder<ParameterResource> AddKey(
+        IDistributedApplicationBuilder builder,
+        string name,
+        string description)
+    {
+        var generated = new GenerateParameterDefault { MinLength = Length, Special = false };
+        return builder.AddParameter(name, generated, secret: true).WithDescription(description);
+    }
 }

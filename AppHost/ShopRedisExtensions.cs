@@ -30,11 +30,13 @@ internal static class ShopRedisExtensions
             "cluster" => ShopTopology.Cluster,
             _ => throw new InvalidOperationException($"{TopologyKey} is '{setting}'; it must be sentinel, single or cluster."),
         };
-        return topology == ShopTopology.Single && string.Equals(configuration[ModeKey]?.Trim(), "executable",
-            StringComparison.OrdinalIgnoreCase)
-            ? throw new InvalidOperationException(
-            $"{TopologyKey} 'single' runs in a container, so {ModeKey} must be auto or container, not executable.")
-            : topology;
+        var mode = configuration[ModeKey]?.Trim();
+        if (topology == ShopTopology.Single && string.Equals(mode, "executable", StringComparison.OrdinalIgnoreCase))
+        {
+            throw new InvalidOperationException(
+                $"{TopologyKey} 'single' runs in a container, so {ModeKey} must be auto or container, not executable.");
+        }
+        return topology;
     }
 
     /// <summary>
@@ -60,18 +62,27 @@ internal static class ShopRedisExtensions
                     + "certificate is trusted.");
             }
             // By default, Aspire's Redis saves only snapshots, so a crash would lose the latest orders.
-            var single = builder.AddRedis("redis").WithArgs("--appendonly", "yes").WithRedisInsight().WithShopUsers();
+            var single = builder.AddRedis("redis")
+                .WithArgs("--appendonly", "yes")
+                .WithRedisInsight()
+                .WithShopUsers();
             return keepsData ? single.WithDataVolume() : single;
         }
         if (topology == ShopTopology.Cluster)
         {
-            var cluster = builder.AddRedisCluster("redis").WithTlsOfShop().WithPassword().WithShopUsers();
+            var cluster = builder.AddRedisCluster("redis")
+                .WithTlsOfShop()
+                .WithPassword()
+                .WithShopUsers();
             return keepsData ? cluster.WithDataVolume() : cluster;
         }
         // With two regions, one replica in each is enough for local use, because every process runs twice.
-        var sentinel = builder.AddRedisSentinel("redis").WithReplicas(builder.Configuration.HasRegions() ? 1 : 2).WithSentinels(3)
+        var hasRegions = builder.Configuration.HasRegions();
+        var sentinel = builder.AddRedisSentinel("redis")
+            .WithReplicas(hasRegions ? 1 : 2)
+            .WithSentinels(3)
             .WithTlsOfShop();
-        if (!builder.Configuration.HasRegions())
+        if (!hasRegions)
         {
             // This applies only without regions, because a region's servers have their own users and passwords.
             sentinel.WithPassword().WithShopUsers();
@@ -83,7 +94,10 @@ internal static class ShopRedisExtensions
     public static IResourceBuilder<T> WithShopUsers<T>(this IResourceBuilder<T> redis)
         where T : RedisDeploymentResource
     {
-        ShopService.All.ToList().ForEach(service => redis.WithUser(service.User, $"{service.Rules}"));
+        foreach (var service in ShopService.All)
+        {
+            redis.WithUser(service.User, $"{service.Rules}");
+        }
         return redis;
     }
 
@@ -118,7 +132,8 @@ internal static class ShopRedisExtensions
             count = isCluster ? "8" : "1";
         }
         // Without Sentinels, a service that starts while the replicas are down could not know that it must wait for them.
-        return service.WithEnvironment("Orders__Partitions", ShopPartitions.Parse(count).Orders.Count.ToString(CultureInfo.InvariantCulture))
-            .WithEnvironment("Redis__Durability", isCluster ? "Replica" : "");
+        service.WithEnvironment("Redis__Durability", isCluster ? "Replica" : "");
+        var partitions = ShopPartitions.Parse(count).Orders;
+        return service.WithEnvironment("Orders__Partitions", partitions.Count.ToString(CultureInfo.InvariantCulture));
     }
 }

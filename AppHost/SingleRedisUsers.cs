@@ -13,23 +13,36 @@ internal static class SingleRedisUsers
     {
         foreach (var service in ShopService.All)
         {
-            redis.WithAnnotation(new User(redis.Resource, service, ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
-                redis.ApplicationBuilder, $"{redis.Resource.Name}-{service.User}-password", special: false)));
+            var password = ParameterResourceBuilderExtensions.CreateDefaultPasswordParameter(
+                redis.ApplicationBuilder,
+                $"{redis.Resource.Name}-{service.User}-password",
+                special: false);
+            redis.WithAnnotation(new User(redis.Resource, service, password));
         }
         return redis.OnResourceReady(async (resource, _, token) =>
         {
-            await using var connection = await ConnectionMultiplexer.ConnectAsync((await resource.GetConnectionStringAsync(token))!);
+            var connectionString = await resource.GetConnectionStringAsync(token);
+            await using var connection = await ConnectionMultiplexer.ConnectAsync(connectionString!);
+            var database = connection.GetDatabase();
             foreach (var user in resource.Annotations.OfType<User>())
             {
-                await connection.GetDatabase().ExecuteAsync("ACL",
-                    ["SETUSER", user.Service.User, "reset", "on", $">{await user.Password.GetValueAsync(token)}", .. $"{user.Service.Rules}".Split(' ')]);
+                var password = await user.Password.GetValueAsync(token);
+                var rules = $"{user.Service.Rules}".Split(' ');
+                await database.ExecuteAsync("ACL", ["SETUSER", user.Service.User, "reset", "on", $">{password}", .. rules]);
             }
         });
     }
 
     /// <summary>Returns the Redis resource with the connection string for one of these users.</summary>
-    public static IResourceBuilder<IResourceWithConnectionString> AsUser(this IResourceBuilder<RedisResource> redis, string user)
-        => redis.ApplicationBuilder.CreateResourceBuilder(redis.Resource.Annotations.OfType<User>().First(u => u.Service.User == user));
+    public static IResourceBuilder<IResourceWithConnectionString> AsUser(
+        this IResourceBuilder<RedisResource> redis,
+        string name)
+    {
+        var user = redis.Resource.Annotations
+            .OfType<User>()
+            .First(candidate => candidate.Service.User == name);
+        return redis.ApplicationBuilder.CreateResourceBuilder(user);
+    }
 
     private sealed class User(RedisResource redis, ShopService service, ParameterResource password)
         : Resource(redis.Name), IResourceAnnotation, IResourceWithConnectionString

@@ -21,7 +21,11 @@ public sealed record ReservationPaid(string OrderId, string Sku);
 public sealed record ItemsSold(string Sku, long Number, long Quantity);
 
 /// <summary>Requests an email to the <see cref="Recipient"/> of an order.</summary>
-public sealed record EmailRequested(string OrderId, string Subject, string Body, bool IsAboutUnpaidOrder = false);
+public sealed record EmailRequested(
+    string OrderId,
+    string Subject,
+    string Body,
+    bool IsAboutUnpaidOrder = false);
 
 /// <summary>A line of an order, with the price of one item at the time of the reservation.</summary>
 public sealed record OrderedLine(string Sku, int Quantity, decimal UnitPrice);

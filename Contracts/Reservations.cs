@@ -7,9 +7,12 @@ namespace AspireRedis.Contracts;
 /// <param name="Lines">The products and quantities. Each SKU may appear only once.</param>
 /// <param name="Holder">The id of the customer or of the anonymous network address. A holder may reserve only a share of the stock.</param>
 public sealed record ReservationRequest(
-    [property: Required(ErrorMessage = "lines is required."), Length(1, 50, ErrorMessage = "lines must have 1 to 50 items."), NoNullItems]
+    [property: Required(ErrorMessage = "lines is required.")]
+    [property: Length(1, 50, ErrorMessage = "lines must have 1 to 50 items.")]
+    [property: NoNullItems]
     IReadOnlyList<ReservationLine> Lines,
-    [property: Required(ErrorMessage = "holder is required."), RegularExpression(Sku.Pattern, ErrorMessage = "holder is not valid.")]
+    [property: Required(ErrorMessage = "holder is required.")]
+    [property: RegularExpression(Sku.Pattern, ErrorMessage = "holder is not valid.")]
     string Holder);
 
 /// <summary>A line of a reservation.</summary>
@@ -17,7 +20,8 @@ public sealed record ReservationRequest(
 /// <param name="Quantity">The number of items.</param>
 /// <param name="ExpectedPrice">The price of one item that the customer was shown, or null to accept any price.</param>
 public sealed record ReservationLine(
-    [property: Required(ErrorMessage = "sku is required."), RegularExpression(Contracts.Sku.Pattern, ErrorMessage = Contracts.Sku.Rule)]
+    [property: Required(ErrorMessage = "sku is required.")]
+    [property: RegularExpression(Contracts.Sku.Pattern, ErrorMessage = Contracts.Sku.Rule)]
     string Sku,
     [property: Range(1, 1000, ErrorMessage = "quantity must be a whole number from 1 to 1000.")]
     int Quantity,
@@ -28,7 +32,14 @@ public sealed record ReservationLine(
 public sealed class NoNullItemsAttribute() : ValidationAttribute("The list must not contain null.")
 {
     /// <inheritdoc/>
-    public override bool IsValid(object? value) => value is not IEnumerable items || !items.Cast<object?>().Contains(null);
+    public override bool IsValid(object? value)
+    {
+        if (value is not IEnumerable items)
+        {
+            return true;
+        }
+        return !items.Cast<object?>().Contains(null);
+    }
 }
 
 /// <summary>Represents the items that are reserved for an order.</summary>

@@ -7,7 +7,9 @@ namespace AspireRedis.Contracts;
 public static class ShopContracts
 {
     /// <summary>Adds the shop's partitions as a service, and assigns the shared types to them.</summary>
-    public static RedisCoordinationBuilder AddShopContracts(this RedisCoordinationBuilder redis, ShopPartitions partitions)
+    public static RedisCoordinationBuilder AddShopContracts(
+        this RedisCoordinationBuilder redis,
+        ShopPartitions partitions)
     {
         redis.Services.AddSingleton(partitions);
         redis.Partition(partitions.Orders)
@@ -20,6 +22,7 @@ public static class ShopContracts
         redis.Partition(partitions.Products)
             .Event<ReservationOverdue>(overdue => overdue.Sku)
             .Event<ItemsSold>(sold => sold.Sku);
-        return redis.Configure(options => options.SerializerOptions.RespectNullableAnnotations = true);
+        redis.Configure(options => options.SerializerOptions.RespectNullableAnnotations = true);
+        return redis;
     }
 }

@@ -28,11 +28,15 @@ public sealed class ShopPartitions(int count)
         }
         if (!int.TryParse(setting, out var number) || number is < 1 or > MaxCount)
         {
-            throw new InvalidOperationException($"{Setting} is '{setting}'; it must be a number from 1 to {MaxCount}.");
+            throw new InvalidOperationException(
+                $"{Setting} is '{setting}'; it must be a number from 1 to {MaxCount}.");
         }
         return new ShopPartitions(number);
     }
 
     /// <summary>Returns the name of the lock that protects a product's stock.</summary>
-    public string StockLockOf(string sku) => Products.LockName("inventory_lock", sku);
+    public string StockLockOf(string sku)
+    {
+        return Products.LockName("inventory_lock", sku);
+    }
 }

@@ -37,7 +37,12 @@ public sealed record ShopService(string Project, RedisAccessRules Rules)
         .Channels("order-changed"));
 
     /// <summary>Gets all services. To add one, add it here.</summary>
-    public static IReadOnlyList<ShopService> All { get; } = [Inventory, Orders, Notifications];
+    public static IReadOnlyList<ShopService> All { get; } =
+    [
+        Inventory,
+        Orders,
+        Notifications,
+    ];
 
     /// <summary>Gets the name in the AppHost and in service discovery, such as <c>orders-api</c>.</summary>
     public string Name => Project.Replace('.', '-').ToLowerInvariant();

@@ -15,7 +15,10 @@ public static partial class Sku
     public const string Rule = "A SKU has 1 to 64 letters, digits, dots, dashes or underscores, with at least one letter or digit.";
 
     /// <summary>Returns whether the text is a valid SKU.</summary>
-    public static bool IsValid(string? sku) => sku is not null && Whole().IsMatch(sku);
+    public static bool IsValid(string? sku)
+    {
+        return sku is not null && Whole().IsMatch(sku);
+    }
 
     [GeneratedRegex($@"{Pattern}\z")]
     private static partial Regex Whole();

@@ -7,8 +7,13 @@ using AspireRedis.ServiceDefaults;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
-builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddLiveStreams();
-builder.Services.AddOptions<ReservationOptions>().BindConfiguration("Reservations").ValidateDataAnnotations().ValidateOnStart();
+builder.Services.AddOpenApi(ApiReference.Configure);
+builder.Services.AddValidation();
+builder.Services.AddLiveStreams();
+builder.Services.AddOptions<ReservationOptions>()
+    .BindConfiguration("Reservations")
+    .ValidateDataAnnotations()
+    .ValidateOnStart();
 builder.Services.AddSingleton<Stock>();
 builder.Services.AddSingleton<AbandonedLineCounter>();
 builder.Services.AddSingleton<ProductFeed>();

@@ -12,7 +12,11 @@ internal sealed record NotifiedMailbox(string OrderId);
 
 /// <summary>Sends the emails. After a crash, an email may be sent twice, but with the same Message-ID.</summary>
 internal sealed class MailHandler(
-    MimeMessageFactory factory, IMailTransport transport, IRedisStore store, IOptions<MailOptions> options, TimeProvider clock,
+    MimeMessageFactory factory,
+    IMailTransport transport,
+    IRedisStore store,
+    IOptions<MailOptions> options,
+    TimeProvider clock,
     ILogger<MailHandler> logger) : IEventHandler<EmailRequested>
 {
     public const string SourceName = "AspireRedis.Notifications";
@@ -81,15 +85,18 @@ internal sealed class MailHandler(
         tx.Send(new OrderChanged(email.OrderId));
     }
 
-    private Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken token) => store.TransactAsync(async tx =>
+    private Task<bool> ClaimMailboxAsync(string address, string orderId, CancellationToken cancellationToken)
     {
         var id = MailboxIdOf(address);
-        var earlier = await tx.GetAsync<NotifiedMailbox>(id);
-        if (earlier is not null)
+        return store.TransactAsync(async tx =>
         {
-            return earlier.OrderId == orderId;
-        }
-        tx.Set(id, new NotifiedMailbox(orderId), options.Value.UnpaidMailInterval);
-        return true;
-    }, s_repeatable, token);
+            var earlier = await tx.GetAsync<NotifiedMailbox>(id);
+            if (earlier is not null)
+            {
+                return earlier.OrderId == orderId;
+            }
+            tx.Set(id, new NotifiedMailbox(orderId), options.Value.UnpaidMailInterval);
+            return true;
+        }, s_repeatable, cancellationToken);
+    }
 }

@@ -6,13 +6,18 @@ using OpenTelemetry.Trace;
 // Uses a web host only for /health and /alive. The actual work comes from the stream.
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
-builder.Services.AddOptions<MailOptions>().BindConfiguration("Mail").ValidateDataAnnotations().ValidateOnStart();
+builder.Services.AddOptions<MailOptions>()
+    .BindConfiguration("Mail")
+    .ValidateDataAnnotations()
+    .ValidateOnStart();
 builder.Services.AddSingleton<MimeMessageFactory>();
 var writesFiles = string.IsNullOrWhiteSpace(builder.Configuration["Mail:Smtp:Host"]);
 builder.Services.AddSingleton(typeof(IMailTransport), writesFiles ? typeof(PickupFolder) : typeof(SmtpTransport));
 builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing.AddSource(MailHandler.SourceName));
 
-builder.AddRedisCoordination().AddShopContracts(ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]))
+var partitions = ShopPartitions.Parse(builder.Configuration[ShopPartitions.Setting]);
+builder.AddRedisCoordination()
+    .AddShopContracts(partitions)
     // If the mail server is unavailable, the group retries for more than an hour. It accepts only a few connections from each client.
     .AddHandler<EmailRequested, MailHandler>("mailers", group => group.MaxConcurrency = writesFiles ? 32 : 8);
 

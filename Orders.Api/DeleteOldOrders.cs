@@ -4,12 +4,14 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Orders;
 
 /// <summary>Deletes the orders whose retention period is over. A changed period also applies to existing orders.</summary>
-internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOptions<OrderOptions> options) : IRecurringJob
+internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOptions<OrderOptions> options)
+    : IRecurringJob
 {
     public async Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
     {
-        await DeleteAsync(OrderStore.Unpaid, context.Occurrence - OrderOptions.UnpaidRetentionPeriod, cancellationToken);
-        await DeleteAsync(OrderStore.Paid, context.Occurrence - options.Value.RetentionPeriod, cancellationToken);
+        var now = context.Occurrence;
+        await DeleteAsync(OrderStore.Unpaid, now - OrderOptions.UnpaidRetentionPeriod, cancellationToken);
+        await DeleteAsync(OrderStore.Paid, now - options.Value.RetentionPeriod, cancellationToken);
     }
 
     private async Task DeleteAsync(string index, DateTimeOffset endedBefore, CancellationToken cancellationToken)
@@ -18,7 +20,10 @@ internal sealed class DeleteOldOrders(IRedisStore store, OrderStore orders, IOpt
         do
         {
             var page = await store.ListAsync<Order>(index, cursor: cursor, cancellationToken: cancellationToken);
-            var oldOrders = page.Items.Select(item => item.Value).Where(order => order.ChangedAt <= endedBefore).ToList();
+            var oldOrders = page.Items
+                .Select(item => item.Value)
+                .Where(order => order.ChangedAt <= endedBefore)
+                .ToList();
             await Task.WhenAll(oldOrders.Select(order => orders.DeleteAsync(order, cancellationToken)));
             if (oldOrders.Count < page.Items.Count)
             {

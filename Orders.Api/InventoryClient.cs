@@ -20,9 +20,12 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     private volatile Outage? _outage;
 
     /// <summary>Reports a reservation that got no answer, until the next one gets an answer or five minutes have passed.</summary>
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
     {
-        if (_outage is { } outage && clock.GetUtcNow() < outage.At.AddMinutes(5))
+        var outage = _outage;
+        if (outage is not null && clock.GetUtcNow() < outage.At.AddMinutes(5))
         {
             var problem = $"The last order failed, because Inventory.Api did not answer: {outage.Reason}";
             return Task.FromResult(HealthCheckResult.Degraded(problem));
@@ -34,8 +37,10 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     public async Task<ReservationAnswer> ReserveAsync(string orderId, ReservationRequest request)
     {
         // PutAsJsonAsync would send the body in chunks, which takes longer to write and to read.
-        using var body = new StringContent(JsonSerializer.Serialize(request, JsonSerializerOptions.Web), null, "application/json");
-        using var response = await PutAsync(new Uri($"/reservations/{orderId}", UriKind.Relative), body);
+        var json = JsonSerializer.Serialize(request, JsonSerializerOptions.Web);
+        using var body = new StringContent(json, encoding: null, "application/json");
+        var url = new Uri($"/reservations/{orderId}", UriKind.Relative);
+        using var response = await PutAsync(url, body);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.Conflict)
         {
             var refusal = await response.Content.ReadFromJsonAsync<ProblemDetails>();
@@ -49,8 +54,8 @@ internal sealed class InventoryClient(IHttpClientFactory clients, TimeProvider c
     /// <summary>Returns the first products.</summary>
     public async Task<IReadOnlyList<string>> FindSkusAsync(int limit)
     {
-        var page = await _http.GetFromJsonAsync<ProductPage>(
-            new Uri(string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}"), UriKind.Relative));
+        var path = string.Create(CultureInfo.InvariantCulture, $"/products?limit={limit}");
+        var page = await _http.GetFromJsonAsync<ProductPage>(new Uri(path, UriKind.Relative));
         return [.. page!.Products.Select(product => product.Sku)];
     }
 

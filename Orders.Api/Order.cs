@@ -8,22 +8,28 @@ namespace AspireRedis.Orders;
 public enum OrderStatus
 {
     /// <summary>The items are reserved, and the customer has not been charged yet.</summary>
-    [JsonStringEnumMemberName("placed")] Placed,
+    [JsonStringEnumMemberName("placed")]
+    Placed,
 
     /// <summary>The items are reserved, and the payment gateway has yet to report the result of the payment.</summary>
-    [JsonStringEnumMemberName("awaitingPayment")] AwaitingPayment,
+    [JsonStringEnumMemberName("awaitingPayment")]
+    AwaitingPayment,
 
     /// <summary>The order is paid.</summary>
-    [JsonStringEnumMemberName("confirmed")] Confirmed,
+    [JsonStringEnumMemberName("confirmed")]
+    Confirmed,
 
     /// <summary>The payment was declined, and the items return to stock.</summary>
-    [JsonStringEnumMemberName("rejected")] Rejected,
+    [JsonStringEnumMemberName("rejected")]
+    Rejected,
 
     /// <summary>The order was not paid in time or an operator has cancelled it, and the items return to stock.</summary>
-    [JsonStringEnumMemberName("cancelled")] Cancelled,
+    [JsonStringEnumMemberName("cancelled")]
+    Cancelled,
 
     /// <summary>The payment arrived after the order had ended, and was refunded.</summary>
-    [JsonStringEnumMemberName("refunded")] Refunded,
+    [JsonStringEnumMemberName("refunded")]
+    Refunded,
 }
 
 /// <summary>Specifies what has happened to an order.</summary>
@@ -54,7 +60,11 @@ internal sealed record OrderChange(Order Order, params object[] Events);
 /// </param>
 /// <param name="Lines">The ordered products.</param>
 /// <param name="Steps">The history of the order. The last step has the current status.</param>
-internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<OrderedLine> Lines, IReadOnlyList<OrderStep> Steps)
+internal sealed record Order(
+    string OrderId,
+    string? UserId,
+    IReadOnlyList<OrderedLine> Lines,
+    IReadOnlyList<OrderStep> Steps)
 {
     public OrderStatus Status => Steps[^1].Status;
 
@@ -72,7 +82,10 @@ internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<Order
 
     /// <summary>Returns the stand-in for an order that does not exist. Once it is stored, that order can no longer be placed.</summary>
     public static Order Missing(string orderId, DateTimeOffset now)
-        => new(orderId, UserId: null, Lines: [], Steps: [new OrderStep(OrderStatus.Cancelled, now)]);
+    {
+        var cancelled = new OrderStep(OrderStatus.Cancelled, now);
+        return new Order(orderId, UserId: null, Lines: [], Steps: [cancelled]);
+    }
 
     /// <summary>Returns the effect of a trigger. Triggers can arrive twice, late and in any order.</summary>
     public OrderChange On(OrderTrigger trigger, DateTimeOffset now)
@@ -87,7 +100,8 @@ internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<Order
         }
         if (HasEndedUnpaid && trigger == OrderTrigger.PaymentRefunded)
         {
-            return new OrderChange(To(OrderStatus.Refunded, now), OrderEmails.Refunded(this));
+            var refunded = To(OrderStatus.Refunded, now);
+            return new OrderChange(refunded, OrderEmails.Refunded(this));
         }
         return new OrderChange(this);
     }
@@ -108,29 +122,44 @@ internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<Order
 
     public OrderView ToView() => new(OrderId, Status, UserId!, Total, Lines, PlacedAt);
 
-    private OrderChange WhileOpen(OrderTrigger trigger, DateTimeOffset now) => trigger switch
+    private OrderChange WhileOpen(OrderTrigger trigger, DateTimeOffset now)
     {
-        OrderTrigger.PaymentPending when Status == OrderStatus.Placed => new OrderChange(To(OrderStatus.AwaitingPayment, now)),
-        OrderTrigger.PaymentAuthorised => Confirm(now),
-        OrderTrigger.PaymentDeclined => End(OrderStatus.Rejected, OrderEmails.Declined(this), now),
-        OrderTrigger.PaymentOverdue => End(OrderStatus.Cancelled, OrderEmails.Overdue(this), now),
-        OrderTrigger.CancelledByOperator => End(OrderStatus.Cancelled, OrderEmails.Cancelled(this), now),
-        _ => new OrderChange(this),
-    };
+        switch (trigger)
+        {
+            case OrderTrigger.PaymentPending when Status == OrderStatus.Placed:
+                return new OrderChange(To(OrderStatus.AwaitingPayment, now));
+            case OrderTrigger.PaymentAuthorised:
+                return Confirm(now);
+            case OrderTrigger.PaymentDeclined:
+                return End(OrderStatus.Rejected, OrderEmails.Declined(this), now);
+            case OrderTrigger.PaymentOverdue:
+                return End(OrderStatus.Cancelled, OrderEmails.Overdue(this), now);
+            case OrderTrigger.CancelledByOperator:
+                return End(OrderStatus.Cancelled, OrderEmails.Cancelled(this), now);
+            default:
+                return new OrderChange(this);
+        }
+    }
 
     private OrderChange Confirm(DateTimeOffset now)
     {
+        var confirmed = To(OrderStatus.Confirmed, now);
         var paid = new OrderPaid(OrderId, Lines);
-        return new OrderChange(To(OrderStatus.Confirmed, now), paid, OrderEmails.Confirmed(this));
+        return new OrderChange(confirmed, paid, OrderEmails.Confirmed(this));
     }
 
     private OrderChange End(OrderStatus status, EmailRequested email, DateTimeOffset now)
     {
         var skus = Lines.Select(line => line.Sku).ToList();
-        return new OrderChange(To(status, now), new OrderEnded(OrderId, skus), email);
+        var ended = new OrderEnded(OrderId, skus);
+        return new OrderChange(To(status, now), ended, email);
     }
 
-    private Order To(OrderStatus status, DateTimeOffset now) => this with { Steps = [.. Steps, new OrderStep(status, now)] };
+    private Order To(OrderStatus status, DateTimeOffset now)
+    {
+        var step = new OrderStep(status, now);
+        return this with { Steps = [.. Steps, step] };
+    }
 }
 
 /// <summary>An order as it is returned to the customer.</summary>
@@ -141,4 +170,9 @@ internal sealed record Order(string OrderId, string? UserId, IReadOnlyList<Order
 /// <param name="Lines">The ordered products.</param>
 /// <param name="PlacedAt">The time at which the order was placed.</param>
 public sealed record OrderView(
-    string OrderId, OrderStatus Status, string UserId, decimal Total, IReadOnlyList<OrderedLine> Lines, DateTimeOffset PlacedAt);
+    string OrderId,
+    OrderStatus Status,
+    string UserId,
+    decimal Total,
+    IReadOnlyList<OrderedLine> Lines,
+    DateTimeOffset PlacedAt);

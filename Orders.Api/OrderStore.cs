@@ -19,10 +19,12 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     private static readonly TransactionOptions s_repeatable = new() { IsRepeatable = true };
 
     /// <summary>Declares the indexes. An order's id begins with its time, so a customer's list needs no other order.</summary>
-    public static void DeclareIndexes(RecordBuilder<Order> record) => record
-        .Index(OfCustomer, order => order.UserId)
-        .OrderedIndex(Paid, order => order.WasPaid ? order.ChangedAt : null)
-        .OrderedIndex(Unpaid, order => order.HasEndedUnpaid ? order.ChangedAt : null);
+    public static void DeclareIndexes(RecordBuilder<Order> record)
+    {
+        record.Index(OfCustomer, order => order.UserId);
+        record.OrderedIndex(Paid, order => order.WasPaid ? order.ChangedAt : null);
+        record.OrderedIndex(Unpaid, order => order.HasEndedUnpaid ? order.ChangedAt : null);
+    }
 
     /// <summary>Returns an order that a customer may see; otherwise, null.</summary>
     public async Task<Order?> FindAsync(string orderId, CancellationToken cancellationToken = default)
@@ -36,8 +38,14 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     }
 
     /// <summary>Returns a page of a customer's orders, newest first.</summary>
-    public Task<Page<KeyValuePair<string, Order>>> ListAsync(string userId, string? cursor, int limit, CancellationToken cancellationToken)
-        => store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken);
+    public Task<Page<KeyValuePair<string, Order>>> ListAsync(
+        string userId,
+        string? cursor,
+        int limit,
+        CancellationToken cancellationToken)
+    {
+        return store.ListAsync<Order>(OfCustomer, userId, cursor, limit, descending: true, cancellationToken);
+    }
 
     /// <summary>Stores a new order, and publishes its event.</summary>
     /// <returns>false if the order has already ended, because its reservation was overdue.</returns>
@@ -57,42 +65,56 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
     /// <summary>Passes a trigger to an order's state machine, and commits the result.</summary>
     /// <returns>The order afterwards.</returns>
     public Task<Order> ApplyAsync(string orderId, OrderTrigger trigger, CancellationToken cancellationToken)
-        => store.TransactAsync(tx => ApplyAsync(tx, orderId, trigger), s_repeatable, cancellationToken);
+    {
+        return store.TransactAsync(tx => ApplyAsync(tx, orderId, trigger), s_repeatable, cancellationToken);
+    }
 
     /// <summary>Passes a trigger to an order's state machine, as a part of a transaction.</summary>
     /// <returns>The order afterwards.</returns>
     public Task<Order> ApplyAsync(IRedisTransaction tx, string orderId, OrderTrigger trigger)
-        => ChangeAsync(tx, orderId, (order, now) => order.On(trigger, now));
+    {
+        return ChangeAsync(tx, orderId, (order, now) => order.On(trigger, now));
+    }
 
     /// <summary>Passes a reminder about reserved items to an order's state machine, and commits the result.</summary>
     public Task RemindAsync(string orderId, string sku, CancellationToken cancellationToken)
-        => store.TransactAsync(
-            tx => ChangeAsync(tx, orderId, (order, now) => order.OnReminder(sku, now)), s_repeatable, cancellationToken);
+    {
+        return store.TransactAsync(
+            tx => ChangeAsync(tx, orderId, (order, now) => order.OnReminder(sku, now)),
+            s_repeatable,
+            cancellationToken);
+    }
 
     /// <summary>Deletes the personal data of an order. Its status remains, so that a late payment is still refunded.</summary>
-    public Task EraseAsync(string orderId, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
+    public Task EraseAsync(string orderId, CancellationToken cancellationToken)
     {
-        var order = await tx.GetAsync<Order>(orderId);
-        if (order is null)
+        return store.TransactAsync(async tx =>
         {
-            return;
-        }
-        tx.Set(orderId, order with { UserId = null });
-        tx.Delete<Recipient>(orderId);
-        tx.Send(new OrderChanged(orderId));
-    }, cancellationToken);
+            var order = await tx.GetAsync<Order>(orderId);
+            if (order is null)
+            {
+                return;
+            }
+            tx.Set(orderId, order with { UserId = null });
+            tx.Delete<Recipient>(orderId);
+            tx.Send(new OrderChanged(orderId));
+        }, cancellationToken);
+    }
 
     /// <summary>Deletes an order, unless its status has changed since it was read.</summary>
-    public Task DeleteAsync(Order order, CancellationToken cancellationToken) => store.TransactAsync(async tx =>
+    public Task DeleteAsync(Order order, CancellationToken cancellationToken)
     {
-        var current = await tx.GetAsync<Order>(order.OrderId);
-        if (current?.Status != order.Status)
+        return store.TransactAsync(async tx =>
         {
-            return;
-        }
-        tx.Delete<Order>(order.OrderId);
-        tx.Delete<Recipient>(order.OrderId);
-    }, s_repeatable, cancellationToken);
+            var current = await tx.GetAsync<Order>(order.OrderId);
+            if (current?.Status != order.Status)
+            {
+                return;
+            }
+            tx.Delete<Order>(order.OrderId);
+            tx.Delete<Recipient>(order.OrderId);
+        }, s_repeatable, cancellationToken);
+    }
 
     private static void Publish(IRedisTransaction tx, OrderChange change)
     {
@@ -105,7 +127,10 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         }
     }
 
-    private async Task<Order> ChangeAsync(IRedisTransaction tx, string orderId, Func<Order, DateTimeOffset, OrderChange> decide)
+    private async Task<Order> ChangeAsync(
+        IRedisTransaction tx,
+        string orderId,
+        Func<Order, DateTimeOffset, OrderChange> decide)
     {
         var stored = await tx.GetAsync<Order>(orderId);
         var now = clock.GetUtcNow();
@@ -121,7 +146,8 @@ internal sealed class OrderStore(IRedisStore store, IOptions<OrderOptions> optio
         if (order.Status == OrderStatus.AwaitingPayment)
         {
             // Each reminder sets this timer again, so the order ends even if an earlier timer or its event was deleted.
-            tx.Schedule(new PaymentOverdue(orderId), order.PlacedAt + options.Value.PaymentTimeout, key: orderId);
+            var dueAt = order.PlacedAt + options.Value.PaymentTimeout;
+            tx.Schedule(new PaymentOverdue(orderId), dueAt, key: orderId);
         }
         else if (stored?.Status == OrderStatus.AwaitingPayment)
         {

@@ -8,8 +8,14 @@ using AspireRedis.ServiceDefaults;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.AddServiceDefaults();
-builder.Services.AddOpenApi(ApiReference.Configure).AddValidation().AddHttpForwarder().AddLiveStreams();
-builder.Services.AddOptions<OrderOptions>().BindConfiguration("Orders").ValidateDataAnnotations().ValidateOnStart();
+builder.Services.AddOpenApi(ApiReference.Configure);
+builder.Services.AddValidation();
+builder.Services.AddHttpForwarder();
+builder.Services.AddLiveStreams();
+builder.Services.AddOptions<OrderOptions>()
+    .BindConfiguration("Orders")
+    .ValidateDataAnnotations()
+    .ValidateOnStart();
 builder.Services.AddServiceClient(InventoryClient.Service);
 builder.Services.AddSingleton<InventoryClient>();
 builder.Services.AddSingleton<OrderStore>();
@@ -23,9 +29,9 @@ var redis = builder.AddRedisCoordination().AddShopContracts(partitions);
 redis.Partition(partitions.Orders)
     .Record<Order>(OrderStore.DeclareIndexes)
     .Record<SimulatedPayment>()
-    .Event<PaymentResult>(result => result.OrderId, options => options.Stream = "events:payments")
-    .Event<PaymentOverdue>(overdue => overdue.OrderId, options => options.Stream = "events:payments")
-    .Event<RefundRequested>(refund => refund.OrderId, options => options.Stream = "events:payments");
+    .Event<PaymentResult>(result => result.OrderId, UsePaymentsStream)
+    .Event<PaymentOverdue>(overdue => overdue.OrderId, UsePaymentsStream)
+    .Event<RefundRequested>(refund => refund.OrderId, UsePaymentsStream);
 redis.PartitionIdempotencyKeys(partitions.Orders)
     .AddHandler<OrderPlaced, PaymentHandler>("payments", group =>
     {
@@ -51,8 +57,11 @@ app.MapOrders();
 app.MapOperatorPage("/operations", page =>
 {
     var isOpen = app.Environment.IsDevelopment() && SystemView.IsPublic(app);
-    page.ViewPolicy = isOpen ? null : Policies.Viewers;
-    page.ActionPolicy = isOpen ? null : Policies.Operators;
+    if (!isOpen)
+    {
+        page.ViewPolicy = Policies.Viewers;
+        page.ActionPolicy = Policies.Operators;
+    }
     page.AsksForToken = true;
     page.TraceUrl = app.Configuration.GetValue<Uri>("Operations:TraceUrl");
     page.Records.UnionWith(["order", "recipient"]);
@@ -60,3 +69,9 @@ app.MapOperatorPage("/operations", page =>
 });
 SystemView.Map(app);
 app.RunService();
+
+static void UsePaymentsStream<T>(EventOptions<T> options)
+    where T : class
+{
+    options.Stream = "events:payments";
+}

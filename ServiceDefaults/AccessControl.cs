@@ -67,8 +67,12 @@ internal sealed class AccessOptions
     /// <summary>Returns the permission for the API key in the header <c>Authorization</c>, or null if there is no valid key.</summary>
     public string? PermissionOf(HttpRequest request)
     {
-        if (!AuthenticationHeaderValue.TryParse(request.Headers.Authorization, out var header) || header.Parameter is not { } key
-            || !header.Scheme.Equals("Bearer", StringComparison.OrdinalIgnoreCase))
+        if (!AuthenticationHeaderValue.TryParse(request.Headers.Authorization, out var header))
+        {
+            return null;
+        }
+        var key = header.Parameter;
+        if (key is null || !header.Scheme.Equals("Bearer", StringComparison.OrdinalIgnoreCase))
         {
             return null;
         }
@@ -90,16 +94,25 @@ internal sealed class AccessOptions
 
 /// <summary>Accepts the API keys in <see cref="AccessOptions"/> as <c>Authorization: Bearer KEY</c>.</summary>
 internal sealed class KeyAuthenticationHandler(
-    IOptionsMonitor<AuthenticationSchemeOptions> options, ILoggerFactory loggers, UrlEncoder encoder, IOptionsMonitor<AccessOptions> keys)
+    IOptionsMonitor<AuthenticationSchemeOptions> options,
+    ILoggerFactory loggers,
+    UrlEncoder encoder,
+    IOptionsMonitor<AccessOptions> keys)
     : AuthenticationHandler<AuthenticationSchemeOptions>(options, loggers, encoder)
 {
     public const string Name = "Key";
 
     protected override Task<AuthenticateResult> HandleAuthenticateAsync()
-        => Task.FromResult(keys.CurrentValue.PermissionOf(Request) is { } permission
-            ? AuthenticateResult.Success(new AuthenticationTicket(
-                new ClaimsPrincipal(new ClaimsIdentity([new("scope", permission)], Name)), Name))
-            : AuthenticateResult.NoResult());
+    {
+        var permission = keys.CurrentValue.PermissionOf(Request);
+        if (permission is null)
+        {
+            return Task.FromResult(AuthenticateResult.NoResult());
+        }
+        var identity = new ClaimsIdentity([new Claim("scope", permission)], Name);
+        var ticket = new AuthenticationTicket(new ClaimsPrincipal(identity), Name);
+        return Task.FromResult(AuthenticateResult.Success(ticket));
+    }
 
     protected override Task HandleChallengeAsync(AuthenticationProperties properties)
     {
@@ -114,8 +127,17 @@ internal sealed class EndpointAuthorization : IAuthorizationMiddlewareResultHand
     private readonly AuthorizationMiddlewareResultHandler _default = new();
 
     public Task HandleAsync(
-        RequestDelegate next, HttpContext context, AuthorizationPolicy policy, PolicyAuthorizationResult authorizeResult)
-        => context.GetEndpoint() is RouteEndpoint ? _default.HandleAsync(next, context, policy, authorizeResult) : next(context);
+        RequestDelegate next,
+        HttpContext context,
+        AuthorizationPolicy policy,
+        PolicyAuthorizationResult authorizeResult)
+    {
+        if (context.GetEndpoint() is not RouteEndpoint)
+        {
+            return next(context);
+        }
+        return _default.HandleAsync(next, context, policy, authorizeResult);
+    }
 }
 
 /// <summary>Adds authentication with API keys or tokens, and protection against cross-site requests.</summary>
@@ -128,23 +150,29 @@ public static class AccessControlExtensions
         => user.Has(Permissions.Operator) || user.Has(Permissions.Service) ? null : user.FindFirstValue(Customer);
 
     /// <summary>Returns an id for the signed-in customer or, for any other caller, for the network address. It reveals neither.</summary>
-    public static string CallerId(this HttpContext context) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(
-        context.User.CustomerId() is { } customer ? $"customer {customer}"
-        : $"address {AddressShares.NetworkOf(context.Connection.RemoteIpAddress ?? IPAddress.None)}")), 0, 12);
+    public static string CallerId(this HttpContext context)
+    {
+        var customer = context.User.CustomerId();
+        var address = context.Connection.RemoteIpAddress ?? IPAddress.None;
+        var caller = customer is null ? $"address {AddressShares.NetworkOf(address)}" : $"customer {customer}";
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(caller));
+        return Convert.ToHexStringLower(hash, 0, 12);
+    }
 
     internal static void AddAccessControl(this IHostApplicationBuilder builder)
     {
         var services = builder.Services;
         services.AddSingleton<IAuthorizationMiddlewareResultHandler, EndpointAuthorization>();
-        services.AddOptions<AccessOptions>().BindConfiguration("Authentication").ValidateDataAnnotations().ValidateOnStart();
+        services.AddOptions<AccessOptions>()
+            .BindConfiguration("Authentication")
+            .ValidateDataAnnotations()
+            .ValidateOnStart();
         // ASP.NET Core reads the token issuer from this section.
         var acceptsTokens = builder.Configuration.GetSection("Authentication:Schemes:Bearer").Exists();
         var authentication = services.AddAuthentication(KeyAuthenticationHandler.Name);
-        authentication.AddScheme<AuthenticationSchemeOptions, KeyAuthenticationHandler>(KeyAuthenticationHandler.Name, options
-            => options.ForwardDefaultSelector = context => acceptsTokens
-                && context.RequestServices.GetRequiredService<IOptionsMonitor<AccessOptions>>().CurrentValue
-                    .PermissionOf(context.Request) is null
-                ? JwtBearerDefaults.AuthenticationScheme : null);
+        authentication.AddScheme<AuthenticationSchemeOptions, KeyAuthenticationHandler>(
+            KeyAuthenticationHandler.Name,
+            options => options.ForwardDefaultSelector = acceptsTokens ? SelectScheme : null);
         if (acceptsTokens)
         {
             authentication.AddJwtBearer(options =>
@@ -153,26 +181,26 @@ public static class AccessControlExtensions
                 options.MapInboundClaims = false;
                 options.TokenValidationParameters.NameClaimType = Customer;
                 // Without this, ASP.NET Core would accept tokens for other services if no audience is configured.
-                options.TokenValidationParameters.ValidateIssuer = options.TokenValidationParameters.ValidateAudience = true;
+                options.TokenValidationParameters.ValidateAudience = true;
+                options.TokenValidationParameters.ValidateIssuer = true;
             });
         }
-        var operators = new AuthorizationPolicyBuilder().RequireAssertion(context => context.User.Has(Permissions.Operator)).Build();
+        var operators = new AuthorizationPolicyBuilder()
+            .RequireAssertion(context => context.User.Has(Permissions.Operator))
+            .Build();
         services.AddAuthorizationBuilder()
             .AddPolicy(Policies.Operators, operators)
             .AddPolicy(Policies.Viewers, policy => policy.RequireAssertion(
                 context => context.User.Has(Permissions.Operator) || context.User.Has(Permissions.Viewer)))
             .AddPolicy(Policies.Services, policy => policy.RequireAssertion(context => context.User.Has(Permissions.Service)))
-            .AddPolicy(Policies.Owners, policy => policy.RequireAssertion(context => context.User.Has(Permissions.Operator)
-                || (context.User.CustomerId() is { } customer
-                    && context.Resource is HttpContext http && http.Request.Query["userId"] == customer)))
-            .SetDefaultPolicy(operators).SetFallbackPolicy(operators);
+            .AddPolicy(Policies.Owners, policy => policy.RequireAssertion(IsOperatorOrOwner))
+            .SetDefaultPolicy(operators)
+            .SetFallbackPolicy(operators);
     }
 
     internal static void UseAccessControl(this WebApplication app)
     {
-        app.Use((context, next) => context.Request.IsRead() || IsFromThisSite(context.Request) ? next(context)
-            : TypedResults.Problem("Pages from other sites may not make changes here.", statusCode: StatusCodes.Status403Forbidden)
-                .ExecuteAsync(context));
+        app.Use(RefuseChangesFromOtherSites);
         app.UseAuthentication();
         app.Use(ActForVisitor);
         app.UseAuthorization();
@@ -187,6 +215,36 @@ public static class AccessControlExtensions
                     context.Request.Path.ToUriComponent(), context.Response.StatusCode);
             }
         });
+    }
+
+    /// <summary>Returns the scheme for tokens, unless the request has a valid API key.</summary>
+    private static string? SelectScheme(HttpContext context)
+    {
+        var keys = context.RequestServices.GetRequiredService<IOptionsMonitor<AccessOptions>>();
+        var hasKey = keys.CurrentValue.PermissionOf(context.Request) is not null;
+        return hasKey ? null : JwtBearerDefaults.AuthenticationScheme;
+    }
+
+    private static bool IsOperatorOrOwner(AuthorizationHandlerContext context)
+    {
+        if (context.User.Has(Permissions.Operator))
+        {
+            return true;
+        }
+        var customer = context.User.CustomerId();
+        return customer is not null && context.Resource is HttpContext http && http.Request.Query["userId"] == customer;
+    }
+
+    private static Task RefuseChangesFromOtherSites(HttpContext context, RequestDelegate next)
+    {
+        if (context.Request.IsRead() || IsFromThisSite(context.Request))
+        {
+            return next(context);
+        }
+        var problem = TypedResults.Problem(
+            "Pages from other sites may not make changes here.",
+            statusCode: StatusCodes.Status403Forbidden);
+        return problem.ExecuteAsync(context);
     }
 
     /// <summary>

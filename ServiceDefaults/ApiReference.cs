@@ -30,7 +30,9 @@ public static class ApiReference
         {
             document.AddComponent(Scheme, new OpenApiSecurityScheme
             {
-                Type = SecuritySchemeType.Http, Scheme = "bearer", Description = "A token, or the OPERATOR_KEY that './run' writes to endpoints.env.",
+                Type = SecuritySchemeType.Http,
+                Scheme = "bearer",
+                Description = "A token, or the OPERATOR_KEY that './run' writes to endpoints.env.",
             });
             return Task.CompletedTask;
         });

@@ -44,18 +44,8 @@ public static class ProblemDetailsDefaults
             SuppressDiagnosticsCallback = context => context.HttpContext.Response.StatusCode != StatusCodes.Status500InternalServerError,
         });
         app.UseStatusCodePages();
-        // Without these two steps, ASP.NET Core would return status 500 for a request with a quoted or unknown charset.
-        app.Use((context, next) =>
-        {
-            context.Request.ContentType = context.Request.ContentType?.Replace("\"", "", StringComparison.Ordinal);
-            return next(context);
-        });
-        app.Use((context, next) => context.Request.GetTypedHeaders().ContentType?.Charset is { HasValue: true } charset
-            && !charset.Equals("utf-8", StringComparison.OrdinalIgnoreCase)
-            ? TypedResults.Problem(statusCode: StatusCodes.Status415UnsupportedMediaType).ExecuteAsync(context) : next(context));
-        // Without this, ASP.NET Core would join repeated parameters: 'userId=88&userId=99' would be the customer '88,99'.
-        app.Use((context, next) => context.Request.Query.FirstOrDefault(parameter => parameter.Value.Count > 1).Key is { } repeated
-            ? InvalidInput(repeated, "This parameter may appear only once.").ExecuteAsync(context) : next(context));
+        app.Use(RequireUtf8);
+        app.Use(RefuseRepeatedParameters);
     }
 
     /// <summary>Returns an explanation if the same request may succeed later; otherwise, null.</summary>
@@ -80,6 +70,32 @@ public static class ProblemDetailsDefaults
         _ => null,
     };
 
+    // Without this, ASP.NET Core would return status 500 for a request with a quoted or unknown charset.
+    private static Task RequireUtf8(HttpContext context, RequestDelegate next)
+    {
+        var request = context.Request;
+        request.ContentType = request.ContentType?.Replace("\"", "", StringComparison.Ordinal);
+        var charset = request.GetTypedHeaders().ContentType?.Charset.Value;
+        if (charset is null || charset.Equals("utf-8", StringComparison.OrdinalIgnoreCase))
+        {
+            return next(context);
+        }
+        return TypedResults.Problem(statusCode: StatusCodes.Status415UnsupportedMediaType).ExecuteAsync(context);
+    }
+
+    // Without this, ASP.NET Core would join repeated parameters: 'userId=88&userId=99' would be the customer '88,99'.
+    private static Task RefuseRepeatedParameters(HttpContext context, RequestDelegate next)
+    {
+        foreach (var (name, values) in context.Request.Query)
+        {
+            if (values.Count > 1)
+            {
+                return InvalidInput(name, "This parameter may appear only once.").ExecuteAsync(context);
+            }
+        }
+        return next(context);
+    }
+
     private static int StatusOf(Exception exception) => exception switch
     {
         BadHttpRequestException bad => bad.StatusCode,
@@ -103,34 +119,54 @@ public static class ProblemDetailsDefaults
             StatusCodes.Status413PayloadTooLarge => $"A request body may have at most {MaxRequestBodySize} bytes.",
             StatusCodes.Status415UnsupportedMediaType => "The request body must be JSON in UTF-8, and its Content-Type application/json.",
             StatusCodes.Status422UnprocessableEntity => "This shop has no standby region. Omit the header Durability.",
-            StatusCodes.Status500InternalServerError => "An internal error occurred. To find the reason, search the service's log for this trace id.",
+            StatusCodes.Status500InternalServerError
+                => "An internal error occurred. To find the reason, search the service's log for this trace id.",
             _ => context.Exception is { } exception ? ExplainUnavailability(exception) : null,
         };
         if (problem.Status == StatusCodes.Status503ServiceUnavailable)
         {
-            http.Response.Headers.RetryAfter = http.Response.Headers.RetryAfter is { Count: > 0 } known ? known : "1";
-            // A request that is under way during a switch of regions can fail in many ways. Its retry must go to the other region too.
-            if ((context.Exception as RegionNotActiveException ?? context.Exception?.InnerException) is RegionNotActiveException refusal)
-            {
-                problem.Extensions["activeRegion"] = refusal.ActiveRegion;
-                problem.Extensions["epoch"] = refusal.Epoch;
-            }
-            else if (http.RequestServices.GetService<RegionMonitor>()?.Current is { IsReached: true, IsActive: false } standby)
-            {
-                problem.Extensions["activeRegion"] = standby.ActiveRegion;
-                problem.Extensions["epoch"] = standby.Epoch;
-            }
-            if (context.Exception is { } exception and not RegionNotActiveException)
-            {
-                http.RequestServices.GetRequiredService<ILoggerFactory>().CreateLogger(typeof(ProblemDetailsDefaults)).LogWarning(
-                    "{Method} {Path} was answered with 503: {Reason}", http.Request.Method, http.Request.Path, exception.Message);
-            }
+            CustomizeUnavailability(context);
         }
         if (problem is HttpValidationProblemDetails validation)
         {
             // 'Lines[0].Sku' is 'lines[0].sku' in the request.
             validation.Errors = validation.Errors.ToDictionary(
                 error => string.Join('.', error.Key.Split('.').Select(JsonNamingPolicy.CamelCase.ConvertName)), error => error.Value);
+        }
+    }
+
+    private static void CustomizeUnavailability(ProblemDetailsContext context)
+    {
+        var http = context.HttpContext;
+        var exception = context.Exception;
+        var extensions = context.ProblemDetails.Extensions;
+        if (http.Response.Headers.RetryAfter.Count == 0)
+        {
+            http.Response.Headers.RetryAfter = "1";
+        }
+
+        // A request that is under way during a switch of regions can fail in many ways. Its retry must go to the other region too.
+        var refusal = exception as RegionNotActiveException ?? exception?.InnerException as RegionNotActiveException;
+        var region = http.RequestServices.GetService<RegionMonitor>()?.Current;
+        if (refusal is not null)
+        {
+            extensions["activeRegion"] = refusal.ActiveRegion;
+            extensions["epoch"] = refusal.Epoch;
+        }
+        else if (region is { IsReached: true, IsActive: false })
+        {
+            extensions["activeRegion"] = region.ActiveRegion;
+            extensions["epoch"] = region.Epoch;
+        }
+
+        if (exception is not (null or RegionNotActiveException))
+        {
+            var loggers = http.RequestServices.GetRequiredService<ILoggerFactory>();
+            loggers.CreateLogger(typeof(ProblemDetailsDefaults)).LogWarning(
+                "{Method} {Path} was answered with 503: {Reason}",
+                http.Request.Method,
+                http.Request.Path,
+                exception.Message);
         }
     }
 

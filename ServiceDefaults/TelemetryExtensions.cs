@@ -14,7 +14,9 @@ internal static class TelemetryExtensions
     public static void AddTelemetry(this IHostApplicationBuilder builder)
     {
         builder.Services.ConfigureOpenTelemetryTracerProvider(tracing => tracing
-            .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace).AddSource("System.Net.Http").AddProcessor(new Refusals()));
+            .AddAspNetCoreInstrumentation(options => options.Filter = IsWorthATrace)
+            .AddSource("System.Net.Http")
+            .AddProcessor(new Refusals()));
         builder.Services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddMeter(
             "Microsoft.AspNetCore.Hosting", "Microsoft.AspNetCore.Server.Kestrel", "Microsoft.AspNetCore.RateLimiting", "System.Net.Http",
             "System.Runtime", "Polly"));
@@ -51,10 +53,21 @@ internal static class TelemetryExtensions
 
     // Skip health probes, static files and live streams, because their traces would make the order traces hard to find.
     // A SKU may contain a dot.
-    private static bool IsWorthATrace(HttpContext context) => !ServiceDefaultsExtensions.IsProbe(context)
-        && context.Request.Path.Value is { } path && !path.EndsWith("stream", StringComparison.Ordinal)
-        && !(context.Request.IsRead() && context.Request.Path.StartsWithSegments("/operations"))
-        && (path.LastIndexOf('/') > 0 || !(path == "/" || Path.HasExtension(path)));
+    private static bool IsWorthATrace(HttpContext context)
+    {
+        var request = context.Request;
+        var path = request.Path.Value ?? "/";
+        if (ServiceDefaultsExtensions.IsProbe(context) || path.EndsWith("stream", StringComparison.Ordinal))
+        {
+            return false;
+        }
+        if (request.IsRead() && request.Path.StartsWithSegments("/operations"))
+        {
+            return false;
+        }
+        var isFile = path == "/" || Path.HasExtension(path);
+        return !isFile || path.LastIndexOf('/') > 0;
+    }
 
     /// <summary>
     /// .NET marks every 4xx response of another service as an error, but "sold out" and "unknown SKU" are normal answers.

@@ -20,7 +20,10 @@ internal static class Preconditions
     }
 
     /// <summary>Returns whether a request may proceed. A change with a header that cannot be parsed may not.</summary>
-    public static bool Hold(HttpRequest request, Product? product) => IfMatchHolds(request, product) && IfNoneMatchHolds(request, product);
+    public static bool Hold(HttpRequest request, Product? product)
+    {
+        return IfMatchHolds(request, product) && IfNoneMatchHolds(request, product);
+    }
 
     public static bool IfMatchHolds(HttpRequest request, Product? product)
     {
@@ -29,7 +32,11 @@ internal static class Preconditions
         {
             return true;
         }
-        return EntityTagHeaderValue.TryParseStrictList(header, out var tags) && Matches(tags, product, isStrong: true);
+        if (!EntityTagHeaderValue.TryParseStrictList(header, out var tags))
+        {
+            return false;
+        }
+        return Matches(tags, product, isStrong: true);
     }
 
     public static bool IfNoneMatchHolds(HttpRequest request, Product? product)

@@ -8,19 +8,20 @@ namespace AspireRedis.Inventory.Products;
 /// <param name="Name">The display name.</param>
 /// <param name="Price">The price of one item, with at most two decimal places.</param>
 public sealed record ProductRequest(
-    [property: Required(ErrorMessage = "name is required."), RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule),
-     StringLength(200, ErrorMessage = "name must have 1 to 200 characters.")]
+    [property: Required(ErrorMessage = "name is required.")]
+    [property: RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule)]
+    [property: StringLength(200, ErrorMessage = "name must have 1 to 200 characters.")]
     string Name,
-    [property: Required(ErrorMessage = "price is required."),
-     RegularExpression(@"\d+(\.\d{1,2})?", ErrorMessage = "price must not be negative, and have at most two decimal places."),
-     Range(typeof(decimal), "0", "1000000", ErrorMessage = "price must be from 0 to 1000000.")]
+    [property: Required(ErrorMessage = "price is required.")]
+    [property: RegularExpression(@"\d+(\.\d{1,2})?", ErrorMessage = "price must not be negative, and have at most two decimal places.")]
+    [property: Range(typeof(decimal), "0", "1000000", ErrorMessage = "price must be from 0 to 1000000.")]
     decimal? Price);
 
 /// <summary>The request body for a delivery or a stock count.</summary>
 /// <param name="Quantity">The number of items.</param>
 public sealed record StockRequest(
-    [property: Required(ErrorMessage = "quantity is required."),
-     Range(0, 1_000_000, ErrorMessage = "quantity must be a whole number from 0 to 1000000.")]
+    [property: Required(ErrorMessage = "quantity is required.")]
+    [property: Range(0, 1_000_000, ErrorMessage = "quantity must be a whole number from 0 to 1000000.")]
     int? Quantity);
 
 /// <summary>A product as it is stored. The id is the SKU.</summary>
@@ -32,7 +33,13 @@ public sealed record StockRequest(
 /// <param name="LastSale">The number of the product's latest <see cref="ItemsSold"/> event.</param>
 /// <param name="IsWithdrawn">true if the product is no longer offered. It stays stored, because its open orders can still be paid.</param>
 internal sealed record Product(
-    string Sku, string Name, decimal Price, long OnHand = 0, long Reserved = 0, long LastSale = 0, bool IsWithdrawn = false)
+    string Sku,
+    string Name,
+    decimal Price,
+    long OnHand = 0,
+    long Reserved = 0,
+    long LastSale = 0,
+    bool IsWithdrawn = false)
 {
     public long Available => Math.Max(0, OnHand - Reserved);
 
@@ -46,7 +53,13 @@ internal sealed record Product(
 /// <param name="OnHand">The number of items in the warehouse, including reserved ones.</param>
 /// <param name="Reserved">The number of items that are reserved for orders that have not been paid yet.</param>
 /// <param name="Available">The number of items that can currently be sold.</param>
-public sealed record ProductView(string Sku, string Name, decimal Price, long OnHand, long Reserved, long Available);
+public sealed record ProductView(
+    string Sku,
+    string Name,
+    decimal Price,
+    long OnHand,
+    long Reserved,
+    long Available);
 
 /// <summary>A page of products, ordered by SKU.</summary>
 /// <param name="Products">The products.</param>
@@ -63,13 +76,20 @@ internal static class ProductExtensions
 {
     private const string IsOffered = "is-offered";
 
-    public static void DeclareIndexes(RecordBuilder<Product> record) => record.Index(IsOffered, product => !product.IsWithdrawn);
+    public static void DeclareIndexes(RecordBuilder<Product> record)
+    {
+        record.Index(IsOffered, product => !product.IsWithdrawn);
+    }
 
     /// <summary>Returns a page of the products that are offered, ordered by SKU.</summary>
     public static async Task<ProductPage> ListProductsAsync(
-        this IRedisStore store, string? cursor, int limit, CancellationToken cancellationToken)
+        this IRedisStore store,
+        string? cursor,
+        int limit,
+        CancellationToken cancellationToken)
     {
-        var page = await store.ListAsync<Product>(IsOffered, value: true, cursor, limit, cancellationToken: cancellationToken);
+        var page = await store.ListAsync<Product>(
+            IsOffered, value: true, cursor, limit, cancellationToken: cancellationToken);
         var views = page.Items.Select(item => item.Value.ToView()).ToList();
         return new ProductPage(views, page.Next);
     }

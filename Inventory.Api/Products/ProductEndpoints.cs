@@ -34,14 +34,20 @@ internal static class ProductEndpoints
             .WithSummary("Returns a product and its stock.");
     }
 
-    public static ProblemHttpResult UnknownSku(string sku) => TypedResults.Problem(
-        $"There is no product '{sku}'.",
-        statusCode: StatusCodes.Status404NotFound,
-        title: "Unknown SKU",
-        type: ProblemTypes.UnknownSku);
+    public static ProblemHttpResult UnknownSku(string sku)
+    {
+        return TypedResults.Problem(
+            $"There is no product '{sku}'.",
+            statusCode: StatusCodes.Status404NotFound,
+            title: "Unknown SKU",
+            type: ProblemTypes.UnknownSku);
+    }
 
     /// <summary>Returns a product that is offered; otherwise, null.</summary>
-    public static async Task<Product?> FindProductAsync(this IRedisStore store, string sku, CancellationToken cancellationToken)
+    public static async Task<Product?> FindProductAsync(
+        this IRedisStore store,
+        string sku,
+        CancellationToken cancellationToken)
     {
         if (!Sku.IsValid(sku))
         {
@@ -58,6 +64,7 @@ internal static class ProductEndpoints
         ShopPartitions partitions,
         HttpContext http)
     {
+        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)] };
         var saved = await store.TransactAsync(async tx =>
         {
             var earlier = await tx.GetAsync<Product>(sku);
@@ -67,21 +74,28 @@ internal static class ProductEndpoints
             }
             var price = request.Price!.Value;
             var product = earlier ?? new Product(sku, request.Name, price);
-            product = product with { Name = request.Name, Price = price, IsWithdrawn = false };
+            product = product with
+            {
+                Name = request.Name,
+                Price = price,
+                IsWithdrawn = false,
+            };
             tx.Save(product);
-            return new SavedProduct(product, IsNew: earlier is null || earlier.IsWithdrawn);
-        }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
+            var isNew = earlier is null || earlier.IsWithdrawn;
+            return new SavedProduct(product, isNew);
+        }, options, http.RequestAborted);
 
         if (saved is null)
         {
             return Preconditions.Failed;
         }
         http.Response.GetTypedHeaders().ETag = Preconditions.TagOf(saved.Product);
+        var view = saved.Product.ToView();
         if (saved.IsNew)
         {
-            return TypedResults.Created($"/products/{sku}", saved.Product.ToView());
+            return TypedResults.Created($"/products/{sku}", view);
         }
-        return TypedResults.Ok(saved.Product.ToView());
+        return TypedResults.Ok(view);
     }
 
     private static Task<Results<NoContent, ValidationProblem, ProblemHttpResult>> WithdrawAsync(
@@ -90,6 +104,7 @@ internal static class ProductEndpoints
         ShopPartitions partitions,
         HttpContext http)
     {
+        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)] };
         return store.TransactAsync<Results<NoContent, ValidationProblem, ProblemHttpResult>>(async tx =>
         {
             var product = await tx.GetAsync<Product>(sku);
@@ -103,7 +118,7 @@ internal static class ProductEndpoints
             }
             tx.Save(product with { IsWithdrawn = true });
             return TypedResults.NoContent();
-        }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
+        }, options, http.RequestAborted);
     }
 
     private static async Task<Ok<ProductPage>> ListAsync(
@@ -117,7 +132,11 @@ internal static class ProductEndpoints
     }
 
     private static async Task<Results<ServerSentEventsResult<ProductView>, ProblemHttpResult>> StreamAsync(
-        IRedisStore store, ProductFeed feed, LiveStreams streams, HttpResponse response, CancellationToken cancellationToken)
+        IRedisStore store,
+        ProductFeed feed,
+        LiveStreams streams,
+        HttpResponse response,
+        CancellationToken cancellationToken)
     {
         // Reads first, so that the response is 503 instead of an empty stream if Redis is unavailable.
         await store.ListProductsAsync(cursor: null, limit: 1, cancellationToken);
@@ -125,7 +144,9 @@ internal static class ProductEndpoints
     }
 
     private static async Task<Results<Ok<ProductView>, StatusCodeHttpResult, ProblemHttpResult>> GetAsync(
-        string sku, IRedisStore store, HttpContext http)
+        string sku,
+        IRedisStore store,
+        HttpContext http)
     {
         var product = await store.FindProductAsync(sku, http.RequestAborted);
         if (product is null)

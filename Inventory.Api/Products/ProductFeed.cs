@@ -18,7 +18,8 @@ internal sealed class ProductFeed(IRedisStore store, IChannels channels)
         return page.Products.ToDictionary(product => product.Sku);
     }
 
-    public async IAsyncEnumerable<SseItem<ProductView>> StreamAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<SseItem<ProductView>> StreamAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         Dictionary<string, ProductView> sent = [];
         await foreach (var current in WatchAsync(Key, cancellationToken))

@@ -45,6 +45,7 @@ internal static class StockEndpoints
         var kind = http.GetEndpoint()!.Metadata.GetRequiredMetadata<StockChangeKind>();
         var changeId = $"{sku}/{kind.Name}/{id}";
         var change = new StockChange(request.Quantity!.Value);
+        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)] };
 
         return store.TransactAsync<Results<Ok<ProductView>, ValidationProblem, ProblemHttpResult>>(async tx =>
         {
@@ -67,31 +68,40 @@ internal static class StockEndpoints
             {
                 return Preconditions.Failed;
             }
-            product = product with { OnHand = kind.OnHandAfter(product.OnHand, change.Quantity) };
+            var onHand = kind.OnHandAfter(product.OnHand, change.Quantity);
+            product = product with { OnHand = onHand };
             tx.Save(product);
             tx.Set(changeId, change, s_stockChangePeriod);
             return TypedResults.Ok(product.ToView());
-        }, new() { Locks = [partitions.StockLockOf(sku)] }, http.RequestAborted);
+        }, options, http.RequestAborted);
     }
 
     private static async Task<Results<Ok<ProductView>, ProblemHttpResult>> TakeStockAsync(
-        string sku, IRedisStore store, ILeaseProvider leases, ShopPartitions partitions, CancellationToken cancellationToken)
+        string sku,
+        IRedisStore store,
+        ILeaseProvider leases,
+        ShopPartitions partitions,
+        CancellationToken cancellationToken)
     {
         if (await store.FindProductAsync(sku, cancellationToken) is null)
         {
             return ProductEndpoints.UnknownSku(sku);
         }
-        await using var lease = await leases.AcquireAsync(partitions.StockLockOf(sku), cancellationToken: cancellationToken);
+        var name = partitions.StockLockOf(sku);
+        await using var lease = await leases.AcquireAsync(name, cancellationToken: cancellationToken);
         await Task.Delay(s_countingTime, cancellationToken);
         var product = await store.GetAsync<Product>(sku, cancellationToken);
         return TypedResults.Ok(product!.ToView());
     }
 
-    private static ProblemHttpResult IdAlreadyUsed(string id) => TypedResults.Problem(
-        $"The ID '{id}' was already recorded with a different quantity. Use a new ID for a new delivery or count.",
-        statusCode: StatusCodes.Status409Conflict,
-        title: "ID already used",
-        type: ProblemTypes.StockChangeDiffers);
+    private static ProblemHttpResult IdAlreadyUsed(string id)
+    {
+        return TypedResults.Problem(
+            $"The ID '{id}' was already recorded with a different quantity. Use a new ID for a new delivery or count.",
+            statusCode: StatusCodes.Status409Conflict,
+            title: "ID already used",
+            type: ProblemTypes.StockChangeDiffers);
+    }
 
     private sealed record StockChangeKind(string Name, Func<long, int, long> OnHandAfter);
 }

@@ -21,10 +21,14 @@ internal sealed class AbandonedLineCounter(IRedisStore store, IOptions<Reservati
         var id = IdOf(holder);
         return store.TransactAsync(async tx =>
         {
-            var earlier = await tx.GetAsync<AbandonedLines>(id) ?? new AbandonedLines(0);
-            tx.Set(id, new AbandonedLines(earlier.Count + lines), TimeSpan.FromDays(1));
+            var earlier = await tx.GetAsync<AbandonedLines>(id);
+            var count = lines + (earlier?.Count ?? 0);
+            tx.Set(id, new AbandonedLines(count), TimeSpan.FromDays(1));
         }, new() { IsRepeatable = true }, cancellationToken);
     }
 
-    private string IdOf(string holder) => string.Create(CultureInfo.InvariantCulture, $"{holder}/{clock.GetUtcNow():yyyy-MM-dd}");
+    private string IdOf(string holder)
+    {
+        return string.Create(CultureInfo.InvariantCulture, $"{holder}/{clock.GetUtcNow():yyyy-MM-dd}");
+    }
 }

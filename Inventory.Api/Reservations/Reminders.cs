@@ -5,7 +5,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.Inventory.Reservations;
 
 /// <summary>Repeats a reminder until its reservation has ended. A lost answer from Orders.Api thus cannot block items for ever.</summary>
-internal sealed class Reminders(IRedisStore store, IOptions<ReservationOptions> options) : IEventHandler<ReservationOverdue>
+internal sealed class Reminders(IRedisStore store, IOptions<ReservationOptions> options)
+    : IEventHandler<ReservationOverdue>
 {
     public Task HandleAsync(ReservationOverdue message, EventContext context, CancellationToken cancellationToken)
     {

@@ -11,25 +11,36 @@ namespace AspireRedis.Inventory.Reservations;
 internal static class ReservationEndpoints
 {
     public static void MapReservations(this IEndpointRouteBuilder routes)
-        => routes.MapPut("/reservations/{orderId}", PutAsync).RequireAuthorization(Policies.Services).WithTags("Reservations")
+    {
+        routes.MapPut("/reservations/{orderId}", PutAsync)
+            .RequireAuthorization(Policies.Services)
+            .WithTags("Reservations")
             .WithSummary("Reserves either all items of an order or none. It is safe to repeat the request.");
+    }
 
     private static async Task<Results<Ok<Reservation>, ValidationProblem, ProblemHttpResult>> PutAsync(
-        [RegularExpression(Sku.Pattern, ErrorMessage = "The order id is not valid.")] string orderId, ReservationRequest request, Stock stock,
+        [RegularExpression(Sku.Pattern, ErrorMessage = "The order id is not valid.")] string orderId,
+        ReservationRequest request,
+        Stock stock,
         CancellationToken cancellationToken)
     {
-        if (request.Lines.DistinctBy(line => line.Sku).Count() < request.Lines.Count)
+        var products = request.Lines.DistinctBy(line => line.Sku);
+        if (products.Count() < request.Lines.Count)
         {
             return ProblemDetailsDefaults.InvalidInput("lines", "lines must not contain the same sku twice.");
         }
         var unordered = await stock.ReserveAsync(orderId, request, cancellationToken);
-        var offers = request.Lines.SelectMany(line => unordered.Where(offer => offer.Line == line)).ToList();
+        var offers = request.Lines
+            .SelectMany(line => unordered.Where(offer => offer.Line == line))
+            .ToList();
         var refused = offers.Find(offer => offer.IsRefused);
         if (refused is not null)
         {
             return Explain(refused, offers);
         }
-        var lines = offers.ConvertAll(offer => new OrderedLine(offer.Line.Sku, offer.Line.Quantity, offer.UnitPrice));
+        var lines = offers
+            .Select(offer => new OrderedLine(offer.Line.Sku, offer.Line.Quantity, offer.UnitPrice))
+            .ToList();
         return TypedResults.Ok(new Reservation(orderId, lines));
     }
 
@@ -61,7 +72,9 @@ internal static class ReservationEndpoints
 
     private static ProblemHttpResult PriceChanged(Offer first, List<Offer> offers)
     {
-        var detail = string.Create(CultureInfo.InvariantCulture, $"The price of '{first.Line.Sku}' is now {first.UnitPrice:0.00}.");
+        var detail = string.Create(
+            CultureInfo.InvariantCulture,
+            $"The price of '{first.Line.Sku}' is now {first.UnitPrice:0.00}.");
         var problem = Conflict(ProblemTypes.PriceChanged, "Price changed", detail);
         problem.ProblemDetails.Extensions["prices"] = offers
             .Where(offer => offer.Refusal == Refusal.PriceChanged)
@@ -70,5 +83,7 @@ internal static class ReservationEndpoints
     }
 
     private static ProblemHttpResult Conflict(string type, string title, string detail)
-        => TypedResults.Problem(detail, statusCode: StatusCodes.Status409Conflict, title: title, type: type);
+    {
+        return TypedResults.Problem(detail, statusCode: StatusCodes.Status409Conflict, title: title, type: type);
+    }
 }

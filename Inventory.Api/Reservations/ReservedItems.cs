@@ -1,7 +1,11 @@
 namespace AspireRedis.Inventory.Reservations;
 
 /// <summary>The items of one product that are reserved for one order.</summary>
-internal sealed record ReservedItems(int Quantity, decimal UnitPrice, string Holder, bool IsSold = false)
+internal sealed record ReservedItems(
+    int Quantity,
+    decimal UnitPrice,
+    string Holder,
+    bool IsSold = false)
 {
     /// <summary>Returns the id of the record, which is also the key of its timer.</summary>
     public static string IdOf(string sku, string orderId) => $"{sku}/{orderId}";

@@ -20,15 +20,19 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
             from paid in batch.Events
             from line in paid.Message.Lines
             group paid.Message.OrderId by line.Sku;
-        return Task.WhenAll(ordersBySku.Select(orderIds => EndAsync(orderIds.Key, orderIds, isSold: true, cancellationToken)));
+        var sales = ordersBySku.Select(orderIds => EndAsync(orderIds.Key, orderIds, isSold: true, cancellationToken));
+        return Task.WhenAll(sales);
     }
 
     public Task HandleAsync(ReservationPaid message, EventContext context, CancellationToken cancellationToken)
-        => EndAsync(message.Sku, [message.OrderId], isSold: true, cancellationToken);
+    {
+        return EndAsync(message.Sku, [message.OrderId], isSold: true, cancellationToken);
+    }
 
     public async Task HandleAsync(OrderEnded message, EventContext context, CancellationToken cancellationToken)
     {
-        var results = await Task.WhenAll(message.Skus.Select(sku => EndAsync(sku, [message.OrderId], isSold: false, cancellationToken)));
+        var returns = message.Skus.Select(sku => EndAsync(sku, [message.OrderId], isSold: false, cancellationToken));
+        var results = await Task.WhenAll(returns);
         var returned = results.SelectMany(items => items).ToList();
         if (returned.Count > 0)
         {
@@ -55,7 +59,10 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
         return items;
     }
 
-    private static async Task ReduceUnpaidAsync(IRedisTransaction tx, string sku, IGrouping<string, ReservedItems> itemsOfHolder)
+    private static async Task ReduceUnpaidAsync(
+        IRedisTransaction tx,
+        string sku,
+        IGrouping<string, ReservedItems> itemsOfHolder)
     {
         var id = UnpaidItems.IdOf(sku, itemsOfHolder.Key);
         var unpaid = await tx.GetAsync<UnpaidItems>(id) ?? new UnpaidItems(0);
@@ -76,17 +83,32 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
         product = product! with { Reserved = product.Reserved - quantity };
         if (isSold)
         {
-            product = product with { OnHand = product.OnHand - quantity, LastSale = product.LastSale + 1 };
+            product = product with
+            {
+                OnHand = product.OnHand - quantity,
+                LastSale = product.LastSale + 1,
+            };
             tx.Publish(new ItemsSold(sku, product.LastSale, quantity));
         }
         tx.Save(product);
     }
 
     /// <summary>Ends the reservations that some orders have for one product. Returns those that were still open.</summary>
-    private Task<List<ReservedItems>> EndAsync(string sku, IEnumerable<string> orderIds, bool isSold, CancellationToken cancellationToken)
+    private Task<List<ReservedItems>> EndAsync(
+        string sku,
+        IEnumerable<string> orderIds,
+        bool isSold,
+        CancellationToken cancellationToken)
     {
-        var ids = orderIds.Distinct().Select(orderId => ReservedItems.IdOf(sku, orderId)).ToList();
-        var options = new TransactionOptions { Locks = [partitions.StockLockOf(sku)], IsRepeatable = true };
+        var ids = orderIds
+            .Distinct()
+            .Select(orderId => ReservedItems.IdOf(sku, orderId))
+            .ToList();
+        var options = new TransactionOptions
+        {
+            Locks = [partitions.StockLockOf(sku)],
+            IsRepeatable = true,
+        };
         return store.TransactAsync(async tx =>
         {
             var results = await Task.WhenAll(ids.Select(id => EndReservationAsync(tx, id, isSold)));
@@ -95,8 +117,12 @@ internal sealed class Settlement(IRedisStore store, ShopPartitions partitions, A
             {
                 return ended;
             }
-            var updates = ended.GroupBy(items => items.Holder).Select(items => ReduceUnpaidAsync(tx, sku, items)).ToList();
-            updates.Add(ReduceStockAsync(tx, sku, ended.Sum(items => items.Quantity), isSold));
+            var quantity = ended.Sum(items => items.Quantity);
+            var updates = ended
+                .GroupBy(items => items.Holder)
+                .Select(items => ReduceUnpaidAsync(tx, sku, items))
+                .ToList();
+            updates.Add(ReduceStockAsync(tx, sku, quantity, isSold));
             await Task.WhenAll(updates);
             return ended;
         }, options, cancellationToken);

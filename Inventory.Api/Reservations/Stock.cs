@@ -34,34 +34,36 @@ internal sealed class Stock(
     IOptions<ReservationOptions> options)
 {
     /// <summary>Reserves all items, or none if a line is refused. Repeating the call has no further effect.</summary>
-    public async Task<Offer[]> ReserveAsync(string orderId, ReservationRequest request, CancellationToken cancellationToken)
+    public async Task<Offer[]> ReserveAsync(
+        string orderId,
+        ReservationRequest request,
+        CancellationToken cancellationToken)
     {
         var lines = request.Lines;
-        if (lines.Count > 1)
+        // A lock keeps its fencing token for a day, so a stranger must not make the service lock invented products.
+        var unknown = lines.Count > 1 ? await FindUnknownAsync(lines, cancellationToken) : null;
+        if (unknown is not null)
         {
-            // A lock keeps its fencing token for a day, so a stranger must not make the service lock invented products.
-            var products = await Task.WhenAll(lines.Select(line => store.GetAsync<Product>(line.Sku, cancellationToken)));
-            var unknown = Array.IndexOf(products, null);
-            if (unknown >= 0)
-            {
-                return [new Offer(lines[unknown], UnitPrice: 0, Refusal.UnknownSku)];
-            }
+            return [new Offer(unknown, UnitPrice: 0, Refusal.UnknownSku)];
         }
 
         // This read is awaited later, so that it shares a round trip with the others.
         var isBlocked = abandoned.HasReachedLimitAsync(request.Holder, cancellationToken);
         var buyer = new Buyer(orderId, request.Holder, isBlocked);
-        var locks = lines.Select(line => partitions.StockLockOf(line.Sku)).ToList();
-        var groups = lines.GroupBy(line => partitions.Products.NumberOf(line.Sku)).ToList();
+        var groups = lines
+            .GroupBy(line => partitions.Products.NumberOf(line.Sku))
+            .ToList();
         if (groups.Count == 1)
         {
             return await store.TransactAsync(
-                tx => ReserveAsync(tx, buyer, lines, isDryRun: false), new() { Locks = locks }, cancellationToken);
+                tx => ReserveAsync(tx, buyer, lines, isDryRun: false),
+                new() { Locks = LocksOf(lines) },
+                cancellationToken);
         }
 
         // A transaction cannot span partitions, so check the stock in each partition before reserving anything.
         // If this process dies halfway, the timers free the items.
-        await using var held = await leases.AcquireAsync(locks, cancellationToken: cancellationToken);
+        await using var held = await leases.AcquireAsync(LocksOf(lines), cancellationToken: cancellationToken);
         var offers = await InEachPartitionAsync(isDryRun: true);
         if (offers.Any(offer => offer.IsRefused))
         {
@@ -71,26 +73,53 @@ internal sealed class Stock(
 
         async Task<Offer[]> InEachPartitionAsync(bool isDryRun)
         {
-            var results = await Task.WhenAll(groups.Select(group =>
+            List<Task<Offer[]>> transactions = [];
+            foreach (var group in groups)
             {
-                var groupLeases = group.Select(line => held[partitions.StockLockOf(line.Sku)]).ToList();
-                return store.TransactAsync(tx => ReserveAsync(tx, buyer, group, isDryRun), new() { Leases = groupLeases });
-            }));
+                var fenced = new TransactionOptions { Leases = LocksOf(group).ConvertAll(name => held[name]) };
+                transactions.Add(store.TransactAsync(tx => ReserveAsync(tx, buyer, group, isDryRun), fenced));
+            }
+            var results = await Task.WhenAll(transactions);
             return [.. results.SelectMany(result => result)];
         }
     }
 
     private static async Task<LineState> ReadAsync(IRedisTransaction tx, Buyer buyer, ReservationLine line)
     {
-        var product = tx.GetAsync<Product>(line.Sku);
-        var earlier = tx.GetAsync<ReservedItems>(ReservedItems.IdOf(line.Sku, buyer.OrderId));
-        var unpaid = tx.GetAsync<UnpaidItems>(UnpaidItems.IdOf(line.Sku, buyer.Holder));
-        return new LineState(line, await product, await earlier, await unpaid ?? new UnpaidItems(0));
+        var sku = line.Sku;
+        var product = tx.GetAsync<Product>(sku);
+        var earlier = tx.GetAsync<ReservedItems>(ReservedItems.IdOf(sku, buyer.OrderId));
+        var unpaid = tx.GetAsync<UnpaidItems>(UnpaidItems.IdOf(sku, buyer.Holder));
+        return new LineState(
+            line,
+            await product,
+            await earlier,
+            await unpaid ?? new UnpaidItems(0));
     }
 
-    private async Task<Offer[]> ReserveAsync(IRedisTransaction tx, Buyer buyer, IEnumerable<ReservationLine> lines, bool isDryRun)
+    private List<string> LocksOf(IEnumerable<ReservationLine> lines)
     {
-        var states = await Task.WhenAll(lines.Select(line => ReadAsync(tx, buyer, line)));
+        return [.. lines.Select(line => partitions.StockLockOf(line.Sku))];
+    }
+
+    private async Task<ReservationLine?> FindUnknownAsync(
+        IReadOnlyList<ReservationLine> lines,
+        CancellationToken cancellationToken)
+    {
+        var reads = lines.Select(line => store.GetAsync<Product>(line.Sku, cancellationToken));
+        var products = await Task.WhenAll(reads);
+        var index = Array.IndexOf(products, null);
+        return index < 0 ? null : lines[index];
+    }
+
+    private async Task<Offer[]> ReserveAsync(
+        IRedisTransaction tx,
+        Buyer buyer,
+        IEnumerable<ReservationLine> lines,
+        bool isDryRun)
+    {
+        var reads = lines.Select(line => ReadAsync(tx, buyer, line));
+        var states = await Task.WhenAll(reads);
         var isBlocked = await buyer.IsBlocked;
         var offers = Array.ConvertAll(states, state => OfferFor(state, isBlocked));
         if (isDryRun || offers.Any(offer => offer.IsRefused))
@@ -108,11 +137,15 @@ internal sealed class Stock(
     {
         var product = state.Product!;
         var quantity = state.Line.Quantity;
-        var id = ReservedItems.IdOf(product.Sku, buyer.OrderId);
         tx.Save(product with { Reserved = product.Reserved + quantity });
+
+        var unpaidId = UnpaidItems.IdOf(product.Sku, buyer.Holder);
+        tx.Set(unpaidId, new UnpaidItems(state.Unpaid.Quantity + quantity));
+
+        var id = ReservedItems.IdOf(product.Sku, buyer.OrderId);
+        var reminder = new ReservationOverdue(buyer.OrderId, product.Sku);
         tx.Set(id, new ReservedItems(quantity, product.Price, buyer.Holder));
-        tx.Set(UnpaidItems.IdOf(product.Sku, buyer.Holder), new UnpaidItems(state.Unpaid.Quantity + quantity));
-        tx.Schedule(new ReservationOverdue(buyer.OrderId, product.Sku), options.Value.UnplacedOrderTimeout, key: id);
+        tx.Schedule(reminder, options.Value.UnplacedOrderTimeout, key: id);
     }
 
     private Offer OfferFor(LineState state, bool isBlocked)
@@ -140,7 +173,8 @@ internal sealed class Stock(
         {
             return new Offer(line, product.Price, Refusal.OutOfStock);
         }
-        var maxUnpaid = Math.Max(options.Value.AlwaysAllowedItems, product.OnHand * options.Value.MaxUnpaidShare);
+        var share = product.OnHand * options.Value.MaxUnpaidShare;
+        var maxUnpaid = Math.Max(options.Value.AlwaysAllowedItems, share);
         if (state.Unpaid.Quantity + line.Quantity > maxUnpaid)
         {
             return new Offer(line, product.Price, Refusal.TooManyUnpaidItems);
@@ -151,5 +185,9 @@ internal sealed class Stock(
     private sealed record Buyer(string OrderId, string Holder, Task<bool> IsBlocked);
 
     /// <summary>A line, and the records that decide on it.</summary>
-    private sealed record LineState(ReservationLine Line, Product? Product, ReservedItems? Earlier, UnpaidItems Unpaid);
+    private sealed record LineState(
+        ReservationLine Line,
+        Product? Product,
+        ReservedItems? Earlier,
+        UnpaidItems Unpaid);
 }

@@ -24,14 +24,17 @@ internal static class SalesEndpoints
     }
 
     private static async Task<Results<Ok<SalesView>, ProblemHttpResult>> GetAsync(
-        string sku, IRedisStore store, CancellationToken cancellationToken)
+        string sku,
+        IRedisStore store,
+        CancellationToken cancellationToken)
     {
         // A withdrawn product still has its figures.
         if (!Sku.IsValid(sku) || await store.GetAsync<Product>(sku, cancellationToken) is null)
         {
             return ProductEndpoints.UnknownSku(sku);
         }
-        var sales = await store.GetAsync<ProductSales>(sku, cancellationToken) ?? ProductSales.None(epoch: 0);
+        var sales = await store.GetAsync<ProductSales>(sku, cancellationToken);
+        sales ??= ProductSales.None(epoch: 0);
         return TypedResults.Ok(new SalesView(sku, sales.UnitsSold, sales.Epoch));
     }
 
@@ -40,7 +43,11 @@ internal static class SalesEndpoints
     {
         try
         {
-            await groups.RestartAsync("events:items-sold", SalesProjection.Group, StartPosition.Beginning, cancellationToken);
+            await groups.RestartAsync(
+                "events:items-sold",
+                SalesProjection.Group,
+                StartPosition.Beginning,
+                cancellationToken);
             return TypedResults.Accepted((string?)null);
         }
         catch (InvalidOperationException e)

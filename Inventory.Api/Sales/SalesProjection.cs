@@ -10,7 +10,10 @@ namespace AspireRedis.Inventory.Sales;
 /// <param name="Missing">The lower numbers whose events have yet to arrive.</param>
 internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber, IReadOnlyList<long> Missing)
 {
-    public static ProductSales None(long epoch) => new(epoch, UnitsSold: 0, LastNumber: 0, Missing: []);
+    public static ProductSales None(long epoch)
+    {
+        return new ProductSales(epoch, UnitsSold: 0, LastNumber: 0, Missing: []);
+    }
 
     /// <summary>Counts an event, unless it has been counted before. Events can arrive twice and in any order.</summary>
     public ProductSales Add(ItemsSold sold)
@@ -25,7 +28,12 @@ internal sealed record ProductSales(long Epoch, long UnitsSold, long LastNumber,
         {
             missing.Add(number);
         }
-        return new ProductSales(Epoch, UnitsSold + sold.Quantity, Math.Max(LastNumber, sold.Number), missing);
+        return this with
+        {
+            UnitsSold = UnitsSold + sold.Quantity,
+            LastNumber = Math.Max(LastNumber, sold.Number),
+            Missing = missing,
+        };
     }
 }
 
@@ -40,7 +48,10 @@ internal sealed class SalesProjection(IRedisStore store) : IBatchHandler<ItemsSo
     public Task HandleAsync(EventBatch<ItemsSold> batch, CancellationToken cancellationToken)
     {
         var epoch = batch.Events[0].Context.Epoch;
-        var byProduct = batch.Events.Select(sold => sold.Message).GroupBy(sold => sold.Sku).ToList();
+        var byProduct = batch.Events
+            .Select(sold => sold.Message)
+            .GroupBy(sold => sold.Sku)
+            .ToList();
         return store.TransactAsync(
             tx => Task.WhenAll(byProduct.Select(events => CountAsync(tx, events, epoch))),
             new() { IsRepeatable = true },

@@ -31,11 +31,16 @@ internal sealed class PaymentHandler(OrderStore orders, IPaymentGateway gateway)
     }
 
     public Task HandleAsync(PaymentResult message, IRedisTransaction tx, EventContext context)
-        => orders.ApplyAsync(tx, message.OrderId, TriggerOf(message.IsAuthorised));
+    {
+        var trigger = TriggerOf(message.IsAuthorised);
+        return orders.ApplyAsync(tx, message.OrderId, trigger);
+    }
 
     public async Task HandleAsync(RefundRequested message, EventContext context, CancellationToken cancellationToken)
     {
         await gateway.RefundAsync(message.OrderId, cancellationToken);
-        await context.CommitAsync(tx => orders.ApplyAsync(tx, message.OrderId, OrderTrigger.PaymentRefunded), cancellationToken);
+        await context.CommitAsync(
+            tx => orders.ApplyAsync(tx, message.OrderId, OrderTrigger.PaymentRefunded),
+            cancellationToken);
     }
 }

@@ -7,7 +7,8 @@ namespace AspireRedis.Orders.Payments;
 internal sealed record SimulatedPayment(bool IsAuthorised, DateTimeOffset DueAt);
 
 /// <summary>Authorizes payments up to <see cref="OrderOptions.DeclineAbove"/>, after <see cref="OrderOptions.PaymentDelay"/>.</summary>
-internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock) : IPaymentGateway
+internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderOptions> options, TimeProvider clock)
+    : IPaymentGateway
 {
     public async Task<bool?> AuthoriseAsync(string orderId, decimal amount, CancellationToken cancellationToken)
     {
@@ -38,5 +39,9 @@ internal sealed class SimulatedPaymentGateway(IRedisStore store, IOptions<OrderO
 
     public Task RefundAsync(string orderId, CancellationToken cancellationToken) => Task.CompletedTask;
 
-    private bool? ResultOf(SimulatedPayment payment) => payment.DueAt <= clock.GetUtcNow() ? payment.IsAuthorised : null;
+    private bool? ResultOf(SimulatedPayment payment)
+    {
+        var isDue = payment.DueAt <= clock.GetUtcNow();
+        return isDue ? payment.IsAuthorised : null;
+    }
 }

@@ -8,7 +8,9 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
     : IEventHandler<ReservationOverdue>, IEventHandler<PaymentOverdue>
 {
     public Task HandleAsync(ReservationOverdue message, EventContext context, CancellationToken cancellationToken)
-        => orders.RemindAsync(message.OrderId, message.Sku, cancellationToken);
+    {
+        return orders.RemindAsync(message.OrderId, message.Sku, cancellationToken);
+    }
 
     public async Task HandleAsync(PaymentOverdue message, EventContext context, CancellationToken cancellationToken)
     {
@@ -31,7 +33,8 @@ internal sealed class TimeoutHandler(OrderStore orders, IPaymentGateway gateway,
         }
         catch (Exception e) when (!cancellationToken.IsCancellationRequested)
         {
-            logger.LogWarning("Order {OrderId} is cancelled, because the gateway did not answer: {Reason}", orderId, e.Message);
+            logger.LogWarning(
+                "Order {OrderId} is cancelled, because the gateway did not answer: {Reason}", orderId, e.Message);
             return null;
         }
     }

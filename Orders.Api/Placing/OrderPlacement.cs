@@ -34,7 +34,8 @@ internal static class OrderPlacement
 
     private static async Task<Results<CommitResult<Results<Created<PlacedOrder>, ProblemHttpResult>>, ProblemHttpResult>> PlaceAsync(
         PlaceOrderRequest body,
-        [FromHeader(Name = "Durability"), AllowedValues(null, "region", ErrorMessage = "Durability must be 'region' if it is present.")]
+        [FromHeader(Name = "Durability")]
+        [AllowedValues(null, "region", ErrorMessage = "Durability must be 'region' if it is present.")]
         string? durability,
         HttpContext http,
         IIdempotentRequest request,
@@ -45,7 +46,9 @@ internal static class OrderPlacement
         var customer = http.User.CustomerId();
         if (customer is not null && customer != body.UserId)
         {
-            return TypedResults.Problem("The userId does not match the customer in the token.", statusCode: StatusCodes.Status403Forbidden);
+            return TypedResults.Problem(
+                "The userId does not match the customer in the token.",
+                statusCode: StatusCodes.Status403Forbidden);
         }
 
         // 1. If the servers lack the requested durability, this read fails before the request has left anything in Redis.
@@ -58,23 +61,31 @@ internal static class OrderPlacement
 
         // 2. Inventory.Api reserves all items or none. If this request fails afterwards, a timer returns them.
         var orderId = request.Id;
-        var lines = body.Lines.Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice)).ToList();
-        var answer = await inventory.ReserveAsync(orderId, new ReservationRequest(lines, http.CallerId()));
+        var lines = body.Lines
+            .Select(line => new ReservationLine(line.Sku, line.Quantity!.Value, line.ExpectedPrice))
+            .ToList();
+        var reservation = new ReservationRequest(lines, Holder: http.CallerId());
+        var answer = await inventory.ReserveAsync(orderId, reservation);
         if (answer.Reservation is null)
         {
             return TypedResults.Problem(answer.Refusal!);
         }
 
         // 3. The final commit stores the order and the response, and publishes the order's event.
-        var order = new Order(orderId, body.UserId, answer.Reservation.Lines, [new OrderStep(OrderStatus.Placed, clock.GetUtcNow())]);
+        var firstStep = new OrderStep(OrderStatus.Placed, clock.GetUtcNow());
+        var order = new Order(orderId, body.UserId, answer.Reservation.Lines, [firstStep]);
         var level = options.Durability ?? await store.GetDefaultDurabilityAsync();
         return await request.CommitAsync(tx => CommitAsync(tx, order, body.Email, level), options);
     }
 
     private static async Task<Results<Created<PlacedOrder>, ProblemHttpResult>> CommitAsync(
-        IRedisTransaction tx, Order order, string email, Durability level)
+        IRedisTransaction tx,
+        Order order,
+        string email,
+        Durability level)
     {
-        if (!await OrderStore.TryPlaceAsync(tx, order, new Recipient(email)))
+        var isPlaced = await OrderStore.TryPlaceAsync(tx, order, new Recipient(email));
+        if (!isPlaced)
         {
             return TypedResults.Problem(
                 "The reservation has ended, and the items are back in stock. Order again with a new idempotency key.",
@@ -82,7 +93,8 @@ internal static class OrderPlacement
                 title: "Reservation has ended",
                 type: ProblemTypes.ReservationEnded);
         }
-        var placed = new PlacedOrder(order.OrderId, order.Status, order.Total, level.ToString().ToLowerInvariant());
+        var durability = level.ToString().ToLowerInvariant();
+        var placed = new PlacedOrder(order.OrderId, order.Status, order.Total, durability);
         return TypedResults.Created($"/orders/{order.OrderId}", placed);
     }
 
@@ -91,7 +103,8 @@ internal static class OrderPlacement
     {
         try
         {
-            var body = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(http.Request.Body, JsonSerializerOptions.Web);
+            var json = http.Request.Body;
+            var body = await JsonSerializer.DeserializeAsync<PlaceOrderRequest>(json, JsonSerializerOptions.Web);
             return body?.UserId;
         }
         catch (JsonException)

@@ -8,15 +8,17 @@ namespace AspireRedis.Orders.Placing;
 /// <param name="Email">The email address for the confirmation.</param>
 /// <param name="Lines">The products and quantities. Each SKU may appear only once.</param>
 public sealed record PlaceOrderRequest(
-    [property: Required(ErrorMessage = "userId is required."), RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule),
-     StringLength(64, ErrorMessage = "userId must have 1 to 64 characters.")]
+    [property: Required(ErrorMessage = "userId is required.")]
+    [property: RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule)]
+    [property: StringLength(64, ErrorMessage = "userId must have 1 to 64 characters.")]
     string UserId,
-    [property: Required(ErrorMessage = "email is required."),
-     RegularExpression(PlaceOrderRequest.EmailPattern, ErrorMessage = "email must be an address like anna@example.org."),
-     StringLength(254, ErrorMessage = "email must have at most 254 characters.")]
+    [property: Required(ErrorMessage = "email is required.")]
+    [property: RegularExpression(PlaceOrderRequest.EmailPattern, ErrorMessage = "email must be an address like anna@example.org.")]
+    [property: StringLength(254, ErrorMessage = "email must have at most 254 characters.")]
     string Email,
-    [property: Required(ErrorMessage = "lines is required."), Length(1, 20, ErrorMessage = "lines must have 1 to 20 items."),
-     NoNullItems]
+    [property: Required(ErrorMessage = "lines is required.")]
+    [property: Length(1, 20, ErrorMessage = "lines must have 1 to 20 items.")]
+    [property: NoNullItems]
     IReadOnlyList<PlaceOrderLine> Lines) : IValidatableObject
 {
     // Matches up to 64 characters without spaces, followed by @ and a host name whose last part is not a number. EmailAddressAttribute
@@ -41,10 +43,11 @@ public sealed record PlaceOrderRequest(
 /// The price of one item that the customer was shown. If the price has changed, the order is rejected. Null to accept any price.
 /// </param>
 public sealed record PlaceOrderLine(
-    [property: Required(ErrorMessage = "sku is required."), RegularExpression(Contracts.Sku.Pattern, ErrorMessage = Contracts.Sku.Rule)]
+    [property: Required(ErrorMessage = "sku is required.")]
+    [property: RegularExpression(Contracts.Sku.Pattern, ErrorMessage = Contracts.Sku.Rule)]
     string Sku,
-    [property: Required(ErrorMessage = "quantity is required."),
-     Range(1, 1000, ErrorMessage = "quantity must be a whole number from 1 to 1000.")]
+    [property: Required(ErrorMessage = "quantity is required.")]
+    [property: Range(1, 1000, ErrorMessage = "quantity must be a whole number from 1 to 1000.")]
     int? Quantity,
     decimal? ExpectedPrice = null);
 

@@ -36,9 +36,13 @@ internal static class OrderEndpoints
 
     private static async Task<Results<Ok<OrderPage>, ValidationProblem>> ListAsync(
         OrderStore orders,
-        [Required(ErrorMessage = "userId is required."), RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule),
-            StringLength(64, ErrorMessage = "userId must have 1 to 64 characters.")] string userId,
-        string? cursor = null, [Range(1, 100, ErrorMessage = "limit must be a whole number from 1 to 100.")] int limit = 20,
+        [Required(ErrorMessage = "userId is required.")]
+        [RegularExpression(PlainText.Pattern, ErrorMessage = PlainText.Rule)]
+        [StringLength(64, ErrorMessage = "userId must have 1 to 64 characters.")]
+        string userId,
+        string? cursor = null,
+        [Range(1, 100, ErrorMessage = "limit must be a whole number from 1 to 100.")]
+        int limit = 20,
         CancellationToken cancellationToken = default)
     {
         var page = await orders.ListAsync(userId, cursor, limit, cancellationToken);
@@ -58,7 +62,11 @@ internal static class OrderEndpoints
     }
 
     private static async Task<IResult> StreamAsync(
-        string orderId, [FromHeader(Name = "Last-Event-ID")] int? lastEventId, OrderFeed feed, LiveStreams streams, HttpResponse response)
+        string orderId,
+        [FromHeader(Name = "Last-Event-ID")] int? lastEventId,
+        OrderFeed feed,
+        LiveStreams streams,
+        HttpResponse response)
     {
         var steps = await feed.ReadAsync(orderId);
         if (steps.Count == 0)
@@ -94,7 +102,10 @@ internal static class OrderEndpoints
     }
 
     private static async Task<Results<NoContent, ProblemHttpResult>> DeleteAsync(
-        string orderId, OrderStore orders, IIdempotentRequest request, CancellationToken cancellationToken)
+        string orderId,
+        OrderStore orders,
+        IIdempotentRequest request,
+        CancellationToken cancellationToken)
     {
         var order = await orders.FindAsync(orderId, cancellationToken);
         if (order is null)
@@ -115,8 +126,13 @@ internal static class OrderEndpoints
     }
 
     private static ProblemHttpResult Unknown(string orderId)
-        => TypedResults.Problem($"There is no order '{orderId}'.", statusCode: StatusCodes.Status404NotFound, title: "Unknown order",
+    {
+        return TypedResults.Problem(
+            $"There is no order '{orderId}'.",
+            statusCode: StatusCodes.Status404NotFound,
+            title: "Unknown order",
             type: ProblemTypes.UnknownOrder);
+    }
 }
 
 /// <summary>A page of a customer's orders, newest first.</summary>

@@ -58,7 +58,9 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
     }
 
     public async IAsyncEnumerable<SseItem<OrderUpdate>> StreamAsync(
-        string orderId, int sent, [EnumeratorCancellation] CancellationToken cancellationToken)
+        string orderId,
+        int sent,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         ending.CancelAfter(s_maxDelay);
@@ -67,7 +69,8 @@ internal sealed class OrderFeed(OrderStore orders, IRedisStore store, IChannels 
             foreach (var step in steps.Skip(sent))
             {
                 sent++;
-                yield return new SseItem<OrderUpdate>(step, "order") { EventId = sent.ToString(CultureInfo.InvariantCulture) };
+                var eventId = sent.ToString(CultureInfo.InvariantCulture);
+                yield return new SseItem<OrderUpdate>(step, "order") { EventId = eventId };
             }
             if (IsOver(steps))
             {

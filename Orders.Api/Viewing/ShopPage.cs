@@ -9,46 +9,70 @@ internal static class ShopPage
 {
     // Allows only scripts and styles from our own files.
     private const string ContentSecurityPolicy =
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "
-        + "frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+        + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        + "require-trusted-types-for 'script'; trusted-types 'none'";
 
     public static void UseShopPage(this WebApplication app)
+    {
+        UseFiles(app);
+        app.UseWhen(
+            context => context.Request.Path == "/product-stream",
+            branch => branch.Use(AbortAtShutdownAsync));
+        MapProducts(app);
+
+        // The product stream never ends, so it would delay the shutdown.
+        async Task AbortAtShutdownAsync(HttpContext context, RequestDelegate next)
+        {
+            await using var stopping = app.Lifetime.ApplicationStopping.Register(context.Abort);
+            await next(context);
+        }
+    }
+
+    private static void UseFiles(WebApplication app)
     {
         var files = new EmbeddedFileProvider(typeof(ShopPage).Assembly, "AspireRedis.Orders.wwwroot");
         app.UseDefaultFiles(new DefaultFilesOptions { FileProvider = files });
         app.UseStaticFiles(new StaticFileOptions
         {
             FileProvider = files,
-            OnPrepareResponse = context =>
+            OnPrepareResponse = file =>
             {
-                context.Context.Response.Headers.ContentSecurityPolicy = ContentSecurityPolicy;
-                // The browser must check each time whether the file has changed, so that the page and the service always have the same
-                // version.
-                context.Context.Response.Headers.CacheControl = "no-cache";
+                var headers = file.Context.Response.Headers;
+                headers.ContentSecurityPolicy = ContentSecurityPolicy;
+                // The browser must check each time whether the file has changed, so that the page matches the service's version.
+                headers.CacheControl = "no-cache";
             },
         });
-        // The product stream must not delay the shutdown.
-        app.UseWhen(context => context.Request.Path == "/product-stream", products => products.Use(async (context, next) =>
-        {
-            await using var stopping = app.Lifetime.ApplicationStopping.Register(context.Abort);
-            await next(context);
-        }));
+    }
+
+    private static void MapProducts(WebApplication app)
+    {
         // Uses the same HTTP handler as InventoryClient. It avoids instances that hang. It also sends the service key, so that
         // Inventory.Api trusts the visitor's address, which the transformer forwards.
-        var client = new HttpMessageInvoker(
-            app.Services.GetRequiredService<IHttpMessageHandlerFactory>().CreateHandler(InventoryClient.Service), disposeHandler: false);
+        var handlers = app.Services.GetRequiredService<IHttpMessageHandlerFactory>();
+        var handler = handlers.CreateHandler(InventoryClient.Service);
+        var client = new HttpMessageInvoker(handler, disposeHandler: false);
         var transformer = app.Services.GetRequiredService<ITransformBuilder>().Create(_ => { });
-        foreach (var route in (string[])["/products", "/products/{sku}", "/product-stream"])
+
+        string[] routes = ["/products", "/products/{sku}", "/product-stream"];
+        foreach (var route in routes)
         {
-            app.MapForwarder(route, $"https+http://{InventoryClient.Service}", ForwarderRequestConfig.Empty, transformer, client)
-                .WithMetadata(new HttpMethodMetadata([HttpMethods.Get])).AllowAnonymous().DisableRequestTimeout();
+            Forward(HttpMethods.Get, route)
+                .AllowAnonymous()
+                .DisableRequestTimeout();
         }
-        var stocktake = app.MapForwarder(
-            "/products/{sku}/stocktake", $"https+http://{InventoryClient.Service}", ForwarderRequestConfig.Empty, transformer, client)
-            .WithMetadata(new HttpMethodMetadata([HttpMethods.Post]));
+        var stocktake = Forward(HttpMethods.Post, "/products/{sku}/stocktake");
         if (SystemView.IsPublic(app))
         {
             stocktake.AllowAnonymous();
+        }
+
+        IEndpointConventionBuilder Forward(string method, string route)
+        {
+            const string Destination = $"https+http://{InventoryClient.Service}";
+            return app.MapForwarder(route, Destination, ForwarderRequestConfig.Empty, transformer, client)
+                .WithMetadata(new HttpMethodMetadata([method]));
         }
     }
 }

@@ -30,8 +30,12 @@ internal sealed class SystemView
     private SystemSnapshot _latest = new(false, [], [], [], null, null, null);
 
     public SystemView(
-        ILeaseInspector leases, IDeploymentInspector deployment, IConsumerGroups groups, ShopPartitions partitions,
-        InventoryClient inventory, RegionMonitor? region = null)
+        ILeaseInspector leases,
+        IDeploymentInspector deployment,
+        IConsumerGroups groups,
+        ShopPartitions partitions,
+        InventoryClient inventory,
+        RegionMonitor? region = null)
     {
         _leases = leases;
         _deployment = deployment;
@@ -39,11 +43,14 @@ internal sealed class SystemView
         _partitions = partitions;
         _region = region;
         _skus = new(TimeSpan.FromSeconds(5), () => inventory.FindSkusAsync(MaxLeases));
-        _snapshots = new(s_interval, async () => _latest = await ReadAsync());
+        _snapshots = new(s_interval, ReadAsync);
     }
 
     /// <summary>Returns whether anyone may use the operators' endpoints. The web page needs this, because it has no API key.</summary>
-    public static bool IsPublic(WebApplication app) => app.Configuration.GetValue("System:Public", app.Environment.IsDevelopment());
+    public static bool IsPublic(WebApplication app)
+    {
+        return app.Configuration.GetValue("System:Public", defaultValue: app.Environment.IsDevelopment());
+    }
 
     public static void Map(WebApplication app)
     {
@@ -52,16 +59,17 @@ internal sealed class SystemView
         {
             system.AllowAnonymous();
         }
-        system.MapGet("/system", (SystemView view, CancellationToken cancellationToken) => view._snapshots.GetAsync(cancellationToken))
+        system.MapGet("/system", (SystemView view, CancellationToken token) => view._snapshots.GetAsync(token))
             .WithSummary("Returns the leases of the first 20 products, the consumer groups, and the servers.");
         system.MapGet("/system/stream", (SystemView view, LiveStreams streams, HttpResponse response)
-                => streams.Answer(response, view.ReadAsync))
+                => streams.Answer(response, view.StreamAsync))
             .WithSummary("Sends the same data whenever it changes.")
             .DisableRequestTimeout()
             .DisableHttpMetrics();
     }
 
-    private async IAsyncEnumerable<SseItem<SystemSnapshot>> ReadAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    private async IAsyncEnumerable<SseItem<SystemSnapshot>> StreamAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var sent = "";
         while (true)
@@ -86,7 +94,7 @@ internal sealed class SystemView
             var groups = _groups.ListAsync();
             var allShards = await servers.WaitAsync(s_timeout);
             var shards = allShards.Where(shard => shard.Status is not null).ToList();
-            return new SystemSnapshot(
+            _latest = new SystemSnapshot(
                 IsRedisReached: shards.Count > 0,
                 Leases: await DescribeLeasesAsync(),
                 Groups: await groups.WaitAsync(s_timeout),
@@ -97,8 +105,9 @@ internal sealed class SystemView
         }
         catch (Exception)
         {
-            return _latest with { IsRedisReached = false };
+            _latest = _latest with { IsRedisReached = false };
         }
+        return _latest;
     }
 
     private FailoverView? DescribeFailover()
@@ -108,14 +117,23 @@ internal sealed class SystemView
         {
             return null;
         }
-        var kind = failover.IsPlanned ? "switchover" : "failover";
-        return new FailoverView(kind, failover.From, failover.To, failover.At, failover.IsOver, failover.Blackout?.TotalMilliseconds);
+        return new FailoverView(
+            Kind: failover.IsPlanned ? "switchover" : "failover",
+            failover.From,
+            failover.To,
+            failover.At,
+            failover.IsOver,
+            failover.Blackout?.TotalMilliseconds);
     }
 
     private RegionView? DescribeRegion()
     {
         var role = _region?.Current;
-        return role is null ? null : new RegionView(role.Region, role.IsActive, role.ActiveRegion, role.Epoch);
+        if (role is null)
+        {
+            return null;
+        }
+        return new RegionView(role.Region, role.IsActive, role.ActiveRegion, role.Epoch);
     }
 
     private async Task<IReadOnlyList<LeaseView>> DescribeLeasesAsync()
@@ -130,32 +148,64 @@ internal sealed class SystemView
             // Inventory.Api is unavailable.
             return _latest.Leases;
         }
-        var leases = await _leases.DescribeAsync(skus.Select(_partitions.StockLockOf)).WaitAsync(s_timeout);
-        return [.. leases.Zip(skus, (lease, sku) => new LeaseView(sku, lease.Resource,
-            lease.Holder?[..Math.Min(8, lease.Holder.Length)], lease.FencingToken, lease.Waiting, lease.LastFencingToken))];
+        var names = skus.Select(_partitions.StockLockOf);
+        var leases = await _leases.DescribeAsync(names).WaitAsync(s_timeout);
+        var views = leases.Zip(skus, (lease, sku) => new LeaseView(
+            sku,
+            lease.Resource,
+            Shorten(lease.Holder),
+            lease.FencingToken,
+            lease.Waiting,
+            lease.LastFencingToken));
+        return views.ToList();
+    }
+
+    private static string? Shorten(string? holder)
+    {
+        return holder?.Length > 8 ? holder[..8] : holder;
     }
 
     private static IEnumerable<ServerView> ServersOf(ShardStatus shard)
     {
         // Outside a cluster, shards have no number.
         int? number = shard.Slots is null ? null : shard.Number;
-        return shard.Status!.Replicas
-            .Select(r => new ServerView(r.Address, "replica", r.IsInSync ? "up" : "syncing", r.LagBytes, number, null))
-            .Prepend(new ServerView(shard.Status.Primary, "primary", "up", null, number, shard.Slots));
+        yield return new ServerView(shard.Status!.Primary, "primary", "up", LagBytes: null, number, shard.Slots);
+        foreach (var replica in shard.Status.Replicas)
+        {
+            var state = replica.IsInSync ? "up" : "syncing";
+            yield return new ServerView(replica.Address, "replica", state, replica.LagBytes, number, Slots: null);
+        }
     }
 }
 
 /// <summary>The response for <c>GET /system</c>. If Redis is unreachable, the other properties may be outdated.</summary>
 internal sealed record SystemSnapshot(
-    bool IsRedisReached, IReadOnlyList<LeaseView> Leases, IReadOnlyList<ConsumerGroupStatus> Groups,
-    IReadOnlyList<ServerView> Servers, int? Sentinels, FailoverView? Failover, RegionView? Region);
+    bool IsRedisReached,
+    IReadOnlyList<LeaseView> Leases,
+    IReadOnlyList<ConsumerGroupStatus> Groups,
+    IReadOnlyList<ServerView> Servers,
+    int? Sentinels,
+    FailoverView? Failover,
+    RegionView? Region);
 
 /// <summary>A product's lease. The holder is the beginning of the ID of the process that holds the lease.</summary>
-internal sealed record LeaseView(string Sku, string Lease, string? Holder, long? FencingToken, long Waiting, long LastFencingToken);
+internal sealed record LeaseView(
+    string Sku,
+    string Lease,
+    string? Holder,
+    long? FencingToken,
+    long Waiting,
+    long LastFencingToken);
 
 internal sealed record ServerView(string Address, string Role, string State, long? LagBytes, int? Shard, string? Slots);
 
 /// <summary>The last change of the primary, and how long it delayed this instance.</summary>
-internal sealed record FailoverView(string Kind, string From, string To, DateTimeOffset At, bool IsOver, double? BlackoutMilliseconds);
+internal sealed record FailoverView(
+    string Kind,
+    string From,
+    string To,
+    DateTimeOffset At,
+    bool IsOver,
+    double? BlackoutMilliseconds);
 
 internal sealed record RegionView(string Name, bool IsActive, string? ActiveRegion, long Epoch);
