@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using AspireRedis.Topology;
 
 namespace AspireRedis.Harness;
@@ -14,7 +15,9 @@ public sealed class LocalPostgres : IAsyncDisposable
             chown nobody .
             as='setpriv --reuid=nobody --regid=65534 --clear-groups'
         fi
-        if [ -n "$PRIMARY_PORT" ]; then
+        if [ -d data ]; then
+            rm -f data/postmaster.pid
+        elif [ -n "$PRIMARY_PORT" ]; then
             $as pg_basebackup -D data -U postgres -h 127.0.0.1 -p "$PRIMARY_PORT" --write-recovery-conf --checkpoint=fast --no-sync || exit
         else
             $as initdb -D data -U postgres --auth=trust --encoding=UTF8 --no-locale --no-sync || exit
@@ -25,7 +28,7 @@ public sealed class LocalPostgres : IAsyncDisposable
     private readonly TemporaryDirectory _directory = new();
     private readonly int _port = PortAllocator.Next();
     private readonly string[] _settings;
-    private readonly ServiceProcess _server;
+    private ServiceProcess _server;
 
     /// <summary>Starts the server.</summary>
     /// <param name="settings">The server's settings, such as <c>fsync=off</c>.</param>
@@ -37,9 +40,7 @@ public sealed class LocalPostgres : IAsyncDisposable
     private LocalPostgres(string[] settings, int? primaryPort)
     {
         _settings = settings;
-        var environment = new Dictionary<string, string?> { ["PRIMARY_PORT"] = $"{primaryPort}" };
-        _server = ServiceProcess.Start("/bin/sh", ["-c", Script, "sh", $"--port={_port}", .. settings.Select(setting => $"--{setting}")],
-            environment, name: "PostgreSQL", workingDirectory: _directory.Path);
+        _server = Start(primaryPort);
     }
 
     public string ConnectionString => $"Host=127.0.0.1;Port={_port};Username=postgres";
@@ -49,6 +50,34 @@ public sealed class LocalPostgres : IAsyncDisposable
 
     /// <summary>Starts a streaming replica of this server, with the same settings. This server must be ready.</summary>
     public LocalPostgres StartReplica() => new(_settings, _port);
+
+    /// <summary>Sends SIGKILL to all processes of the server, starts it again, and waits until it has recovered.</summary>
+    public async Task KillAndRestartAsync()
+    {
+        // Each process of PostgreSQL has a session of its own, so a signal to the group would reach only the first.
+        using (var process = Process.GetProcessById(_server.ProcessId))
+        {
+            process.Kill(entireProcessTree: true);
+        }
+
+        await _server.DisposeAsync();
+        _server = Start(primaryPort: null);
+
+        // A new server exits as long as a dying process still uses the shared memory.
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                if (_server.HasExited)
+                {
+                    await _server.DisposeAsync();
+                    _server = Start(primaryPort: null);
+                }
+
+                return _server.Output.Contains("automatic recovery in progress", StringComparison.Ordinal);
+            },
+            "PostgreSQL recovers");
+        await WaitUntilReadyAsync();
+    }
 
     /// <summary>Stops the server, and deletes its data. PostgreSQL stops only after all clients have disconnected.</summary>
     public async ValueTask DisposeAsync()
@@ -60,4 +89,11 @@ public sealed class LocalPostgres : IAsyncDisposable
         await _server.DisposeAsync();
         _directory.Dispose();
     }
+
+    private ServiceProcess Start(int? primaryPort) => ServiceProcess.Start(
+        "/bin/sh",
+        ["-c", Script, "sh", $"--port={_port}", .. _settings.Select(setting => $"--{setting}")],
+        new Dictionary<string, string?> { ["PRIMARY_PORT"] = $"{primaryPort}" },
+        name: "PostgreSQL",
+        workingDirectory: _directory.Path);
 }

@@ -35,16 +35,10 @@ internal sealed class Sales(ILeaseProvider leases, IDbContextFactory<Shop> shops
     private static async Task SellAsync(Shop shop, string sku, CancellationToken cancellationToken)
     {
         #region outbox-write
-        await using var transaction = await shop.Database.BeginTransactionAsync(cancellationToken);
-
-        // Change the item first. This locks its row until the commit, so that the events of an item get their ids in the right order.
-        var item = shop.Items.Where(i => i.Sku == sku);
-        await item.ExecuteUpdateAsync(set => set.SetProperty(i => i.Sold, i => i.Sold + 1), cancellationToken);
-
-        var number = await item.Select(i => i.Sold).SingleAsync(cancellationToken);
-        shop.Outbox.Add(new OutboxRow { Event = new ItemSold(sku, number) });
+        var sale = new Sale(Guid.CreateVersion7(), sku);
+        shop.Sales.Add(sale);
+        shop.Publish(new ItemSold(sale.Id));
         await shop.SaveChangesAsync(cancellationToken);
-        await transaction.CommitAsync(cancellationToken);
         #endregion
     }
 }

@@ -1,36 +1,28 @@
 using System.ComponentModel.DataAnnotations;
-using System.ComponentModel.DataAnnotations.Schema;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 
 namespace SqlOutbox;
 
 internal sealed class Shop(DbContextOptions<Shop> options) : DbContext(options)
 {
-    public DbSet<Item> Items => Set<Item>();
+    public DbSet<Sale> Sales => Set<Sale>();
 
-    public DbSet<OutboxRow> Outbox => Set<OutboxRow>();
+    public DbSet<Invoice> Invoices => Set<Invoice>();
 
-    protected override void OnModelCreating(ModelBuilder modelBuilder)
-        => modelBuilder.Entity<Item>().HasData(new Item { Sku = "chair" });
+    #region outbox-model
+    protected override void OnModelCreating(ModelBuilder modelBuilder) => modelBuilder.AddOutboxAndInbox();
+    #endregion
 }
 
-internal sealed class Item
+internal sealed record Sale(Guid Id, string Sku);
+
+internal sealed record Invoice(Guid SaleId)
 {
     [Key]
-    public required string Sku { get; init; }
-
-    public int Sold { get; init; }
+    public int Number { get; init; }
 }
 
-/// <summary>An event that is not in the stream yet.</summary>
-internal sealed class OutboxRow
-{
-    public long Id { get; init; }
+internal sealed record ItemSold(Guid SaleId);
 
-    public Guid EventId { get; init; } = Guid.CreateVersion7();
-
-    public required ItemSold Event { get; init; }
-}
-
-[ComplexType]
-internal sealed record ItemSold(string Sku, int Number);
+internal sealed record PaymentDue(Guid SaleId);

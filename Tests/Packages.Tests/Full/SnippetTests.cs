@@ -49,6 +49,7 @@ public sealed partial class SnippetTests
     [InlineData("src/Coordination/README.md")]
     [InlineData("src/AspNetCore/README.md")]
     [InlineData("src/DistributedLock/README.md")]
+    [InlineData("src/EntityFrameworkCore/README.md")]
     [InlineData("src/Hosting/README.md")]
     [InlineData("src/Testing/README.md")]
     public void README_contains_code_snippets(string document)

@@ -1,6 +1,4 @@
-using System.Globalization;
 using AspireRedis.Harness;
-using StackExchange.Redis;
 
 namespace AspireRedis.Packages.Tests.Full;
 
@@ -8,8 +6,6 @@ namespace AspireRedis.Packages.Tests.Full;
 public sealed class SqlSampleTests(RedisFixture redis, PostgresFixture postgres)
     : SqlSampleTestBase(postgres), IClassFixture<RedisFixture>, IClassFixture<PostgresFixture>
 {
-    private const string Events = "events:item-sold:{default}";
-
     [ProgramFact(RequiredProgram.PostgreSql)]
     public async Task Late_write_of_a_suspended_process_is_rejected()
     {
@@ -29,35 +25,14 @@ public sealed class SqlSampleTests(RedisFixture redis, PostgresFixture postgres)
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public async Task Event_survives_a_crash_between_its_publication_and_its_deletion()
+    public async Task Outbox_sample_writes_one_invoice_for_each_sale()
     {
-        using var connection = await ConnectionMultiplexer.ConnectAsync(redis.ConnectionString);
-        var database = connection.GetDatabase();
-        int sold;
-        await using (var killed = Start("SqlOutbox"))
-        {
-            await killed.WaitForOutputAsync("Published: ");
-            await postgres.ExecuteAsync(OutboxDatabase,
-                """
-                CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE EXCEPTION ''No row can be deleted.''; END';
-                CREATE TRIGGER refuse BEFORE DELETE ON "Outbox" EXECUTE FUNCTION refuse();
-                """);
-            await Eventually.TrueAsync(async () =>
-            {
-                var last = (await database.StreamRangeAsync(Events, count: 1, messageOrder: Order.Descending)).Single();
-                var row = $"""SELECT 1 FROM "Outbox" WHERE "EventId" = '{last["event_id"]}'""";
-                return await postgres.ExecuteAsync(OutboxDatabase, row) is 1;
-            }, "an event is published, but not deleted");
-            killed.Kill();
-            sold = await SoldAsync();
-            await postgres.ExecuteAsync(OutboxDatabase, "DROP FUNCTION refuse CASCADE");
-        }
+        await using var sample = Start("SqlOutbox");
 
-        await using var next = Start("SqlOutbox");
-        await next.WaitForOutputAsync(string.Create(CultureInfo.InvariantCulture, $"Number = {sold + 1} "));
+        await Eventually.TrueAsync(async () => await InvoicesAsync() >= 10, "the sample writes invoices", s_bound);
 
-        var events = (await database.StreamRangeAsync(Events)).DistinctBy(e => e["event_id"]).Select(e => (int)e["number"]).ToList();
-        Assert.Equal(Enumerable.Range(events[0], events.Count), events);
+        const string Duplicates = """SELECT count(*) - count(DISTINCT "SaleId") FROM "Invoices" """;
+        Assert.Equal(0L, await postgres.ExecuteAsync(OutboxDatabase, Duplicates));
     }
 
     private ServiceProcess Start(string sample)

@@ -9,7 +9,7 @@ namespace AspireRedis.Packages.Tests.Long;
 public sealed class PackageTests(PackedPackages packages)
 {
     private static readonly string[] s_packages = ["AspireRedis.AspNetCore", "AspireRedis.Coordination", "AspireRedis.DistributedLock",
-        "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
+        "AspireRedis.EntityFrameworkCore", "AspireRedis.Hosting", "AspireRedis.Regions", "AspireRedis.Testing", "AspireRedis.Topology"];
 
     [Fact]
     public void Exactly_the_expected_packages_are_built_with_symbols()
@@ -31,6 +31,7 @@ public sealed class PackageTests(PackedPackages packages)
     [InlineData("AspireRedis.AspNetCore", "src/AspNetCore")]
     [InlineData("AspireRedis.Coordination", "src/Coordination")]
     [InlineData("AspireRedis.DistributedLock", "src/DistributedLock")]
+    [InlineData("AspireRedis.EntityFrameworkCore", "src/EntityFrameworkCore")]
     [InlineData("AspireRedis.Hosting", "src/Hosting")]
     [InlineData("AspireRedis.Regions", "src/Regions")]
     [InlineData("AspireRedis.Testing", "src/Testing")]

@@ -16,9 +16,10 @@ public sealed class SqlSampleTests(PostgresFixture postgres) : SqlSampleTestBase
         await app.StartAsync(bound.Token);
 
         await Eventually.TrueAsync(
-            async () => await StockAsync() > 0 && await SoldAsync() > 0, "both databases exist", s_bound, bound.Token);
-        var (stock, sold) = (await StockAsync(), await SoldAsync());
+            async () => await StockAsync() > 0 && await InvoicesAsync() > 0, "both databases exist", s_bound, bound.Token);
+        var stock = await StockAsync();
+        var invoices = await InvoicesAsync();
         await Eventually.TrueAsync(
-            async () => await StockAsync() > stock && await SoldAsync() > sold, "both samples write", s_bound, bound.Token);
+            async () => await StockAsync() > stock && await InvoicesAsync() > invoices, "both samples write", s_bound, bound.Token);
     }
 }

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using AspireRedis.Harness;
 
 namespace AspireRedis.Packages.Tests.Support;
 
@@ -12,7 +13,8 @@ public abstract partial class SqlSampleTestBase(PostgresFixture postgres)
 
     private protected Task<int> StockAsync() => ReadAsync<int>(FencingDatabase, "Stock");
 
-    private protected Task<int> SoldAsync() => ReadAsync<int>(OutboxDatabase, "Sold");
+    private protected async Task<long> InvoicesAsync()
+        => (long)(await postgres.ExecuteAsync(OutboxDatabase, """SELECT count(*) FROM "Invoices" """))!;
 
     private protected async Task<T> ReadAsync<T>(string database, string column)
         => (T)(await postgres.ExecuteAsync(database, $"""SELECT "{column}" FROM "Items" """))!;

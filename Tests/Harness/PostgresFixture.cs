@@ -1,7 +1,7 @@
-using AspireRedis.Harness;
 using Npgsql;
+using Xunit;
 
-namespace AspireRedis.Packages.Tests.Support;
+namespace AspireRedis.Harness;
 
 /// <summary>A PostgreSQL server with an empty data directory.</summary>
 public sealed class PostgresFixture : IAsyncLifetime
