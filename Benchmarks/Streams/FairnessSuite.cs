@@ -173,7 +173,7 @@ internal sealed class FairnessSuite : ISuite
             string connection, double? rate, Func<BenchmarkEvent, CancellationToken, Task> handleAsync)
         {
             var instance = await ConnectAsync(connection, rate, handleAsync);
-            await instance.Get<ConsumerGroupService>().StartAsync(CancellationToken.None);
+            await instance.Get<DeploymentRoot>().Consumers.StartAsync(CancellationToken.None);
             return instance;
         }
 
@@ -196,7 +196,7 @@ internal sealed class FairnessSuite : ISuite
 
         public async ValueTask DisposeAsync()
         {
-            await Get<ConsumerGroupService>().StopAsync(CancellationToken.None);
+            await Get<DeploymentRoot>().Consumers.StopAsync(CancellationToken.None);
             await Services.DisposeAsync();
             await Client.DisposeAsync();
         }

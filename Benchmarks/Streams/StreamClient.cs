@@ -27,7 +27,7 @@ internal sealed class StreamClient(RedisDeployment deployment) : IAsyncDisposabl
     {
         await using var services = Configure(key).AddHandler<BenchmarkEvent, Handler>(group).Services.AddSingleton(handle)
             .BuildServiceProvider();
-        var consumers = services.GetRequiredService<ConsumerGroupService>();
+        var consumers = services.GetRequiredService<DeploymentRoot>().Consumers;
         await consumers.StartAsync(stopping);
         await consumers.ExecuteTask!;
     }

@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using AspireRedis.AspNetCore;
 using AspireRedis.AspNetCore.Idempotency;
 using AspireRedis.Coordination;
@@ -120,22 +119,36 @@ public static class RedisClientBuilderExtensions
 
     private static void AddHealthChecks(IHealthChecksBuilder health, string? key)
     {
-        Add("redis", null, services => services.GetRequiredService<RedisDeployment>().IsCluster
-            ? Create<ClusterHealthCheck>(services)
-            : Create<RedisHealthCheck>(services));
-        Add("consumers", HealthStatus.Degraded, Create<ConsumerHealthCheck>);
-        Add("jobs", HealthStatus.Degraded, Create<JobHealthCheck>);
-        Add("redis-server", HealthStatus.Degraded, Create<ServerHealthCheck>);
+        Add("redis", null, (root, _) => CreateConnectionCheck(root));
+        Add("consumers", HealthStatus.Degraded, CreateConsumerCheck);
+        Add("jobs", HealthStatus.Degraded, (root, _) => new JobHealthCheck(root.Backend.Region, root.JobAlarms));
+        Add("redis-server", HealthStatus.Degraded, CreateServerCheck);
 
-        void Add(string name, HealthStatus? failure, Func<IServiceProvider, IHealthCheck> create)
+        void Add(string name, HealthStatus? failure, Func<DeploymentRoot, IServiceProvider, IHealthCheck> create)
             => health.Add(new HealthCheckRegistration(
                 key is null ? name : $"{name}:{key}",
-                provider => create(provider.Deployment(key)),
+                provider => create(provider.Deployment(key), provider),
                 failure,
                 [Ready]));
+    }
 
-        static IHealthCheck Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
-            IServiceProvider services)
-            where T : IHealthCheck => ActivatorUtilities.CreateInstance<T>(services);
+    private static IHealthCheck CreateConnectionCheck(DeploymentRoot root)
+    {
+        var deployment = root.Redis.Deployment;
+        return deployment.IsCluster
+            ? new ClusterHealthCheck(deployment, root.Backend.Inspector, root.Clock)
+            : new RedisHealthCheck(deployment, root.Clock);
+    }
+
+    private static ConsumerHealthCheck CreateConsumerCheck(DeploymentRoot root, IServiceProvider provider)
+    {
+        var options = provider.GetRequiredService<IOptions<ConsumerHealthOptions>>();
+        return new ConsumerHealthCheck(root.Backend.Region, root.ConsumerGroups, root.Consumers, options, root.Clock);
+    }
+
+    private static ServerHealthCheck CreateServerCheck(DeploymentRoot root, IServiceProvider provider)
+    {
+        var options = provider.GetRequiredService<IOptions<ServerHealthOptions>>();
+        return new ServerHealthCheck(root.Redis.Deployment, root.Redis.Readings, options, root.Clock);
     }
 }

@@ -2,33 +2,33 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Finds the services of one deployment, if an application has several.</summary>
+/// <summary>Finds the deployments of an application.</summary>
 internal static class DeploymentServices
 {
     /// <summary>Returns the connection names of the deployments in the order in which they were added.</summary>
     public static IReadOnlyList<string> DeploymentNames(this IServiceCollection services)
-        => [.. services.Where(s => s.IsKeyedService && s.ServiceType == typeof(ServerReadings)).Select(s => (string)s.ServiceKey!)];
+    {
+        var roots = services.Where(service => service.IsKeyedService && service.ServiceType == typeof(DeploymentRoot));
+        return [.. roots.Select(root => (string)root.ServiceKey!)];
+    }
 
-    /// <summary>Returns the service key of a deployment; null for the first deployment, whose services have no key.</summary>
+    /// <summary>Returns the key of a deployment's public services; null for the first deployment.</summary>
     /// <exception cref="InvalidOperationException">The deployment was not added.</exception>
-    public static string? KeyOf(this IServiceCollection services, string? connectionName)
+    public static string? KeyOf(this IServiceCollection services, string connectionName)
     {
         var names = services.DeploymentNames();
-        return connectionName is null || (names.Count > 0 && connectionName == names[0]) ? null
-            : names.Contains(connectionName) ? connectionName
-            : throw new InvalidOperationException($"Call AddRedisCoordination(\"{connectionName}\") first.");
+        if (!names.Contains(connectionName))
+        {
+            throw new InvalidOperationException($"Call AddRedisCoordination(\"{connectionName}\") first.");
+        }
+
+        return connectionName == names[0] ? null : connectionName;
     }
 
-    /// <summary>Returns a service provider that prefers the services of one deployment.</summary>
-    /// <param name="provider">The service provider of the application.</param>
-    /// <param name="key">The service key that <see cref="KeyOf"/> returned.</param>
-    public static IServiceProvider Deployment(this IServiceProvider provider, string? key)
-        => key is null ? provider : new KeyedFirst(provider, key);
-
-    /// <summary>Resolves services with the key of one deployment. If there is no such service, resolves it without a key.</summary>
-    private sealed class KeyedFirst(IServiceProvider provider, string key) : IServiceProvider
-    {
-        public object? GetService(Type serviceType)
-            => ((IKeyedServiceProvider)provider).GetKeyedService(serviceType, key) ?? provider.GetService(serviceType);
-    }
+    /// <summary>Returns the root of a deployment.</summary>
+    /// <param name="provider">The services of the application.</param>
+    /// <param name="connectionName">The connection name; null for the first deployment.</param>
+    /// <exception cref="InvalidOperationException">The deployment was not added.</exception>
+    public static DeploymentRoot Deployment(this IServiceProvider provider, string? connectionName = null)
+        => provider.GetRequiredKeyedService<DeploymentRoot>(connectionName);
 }

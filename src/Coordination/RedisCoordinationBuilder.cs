@@ -12,15 +12,16 @@ public sealed class RedisCoordinationBuilder
     private const DynamicallyAccessedMemberTypes Constructors = DynamicallyAccessedMemberTypes.PublicConstructors;
 
     internal RedisCoordinationBuilder(IServiceCollection services, string connectionName)
-        => (Services, ConnectionName) = (services, connectionName);
+    {
+        Services = services;
+        ConnectionName = connectionName;
+    }
 
     /// <summary>Gets the service collection.</summary>
     public IServiceCollection Services { get; }
 
     /// <summary>Gets the name of the deployment's connection string.</summary>
     public string ConnectionName { get; }
-
-    private string? Key => Services.KeyOf(ConnectionName);
 
     /// <summary>Configures the default durability, the default retention and the JSON options.</summary>
     public RedisCoordinationBuilder Configure(Action<RedisCoordinationOptions> configure)
@@ -58,10 +59,9 @@ public sealed class RedisCoordinationBuilder
     public RedisCoordinationBuilder AddRewrite<T>(string name)
         where T : class
     {
-        var key = Key;
-        Services.TryAddKeyedScoped<RewriteService<T>>(
-            key, (provider, _) => ActivatorUtilities.CreateInstance<RewriteService<T>>(provider.Deployment(key)));
-        return AddLeaderService<RewriteService<T>>(name);
+        Services.TryAddKeyedScoped(ConnectionName, (scope, _) => RootOf(scope).CreateRewriteService<T>());
+        AddLeader(name, configure: null, scope => scope.GetRequiredKeyedService<RewriteService<T>>(ConnectionName));
+        return this;
     }
 
     /// <summary>Configures the stream, version, order or retention of an event type. Types without settings need no call.</summary>
@@ -117,10 +117,9 @@ public sealed class RedisCoordinationBuilder
         where TMessage : class
         where THandler : class, IChannelHandler<TMessage>
     {
-        var key = Key;
         Services.TryAddScoped<THandler>();
         Services.AddSingleton<IHostedService>(
-            provider => ActivatorUtilities.CreateInstance<ChannelHandlerService<TMessage, THandler>>(provider.Deployment(key)));
+            provider => RootOf(provider).CreateChannelHandlerService<TMessage, THandler>());
         return this;
     }
 
@@ -146,15 +145,8 @@ public sealed class RedisCoordinationBuilder
         string name, Action<LeaseOptions>? configure = null)
         where TService : BackgroundService
     {
-        ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        var options = new LeaseOptions();
-        configure?.Invoke(options);
-        options.Validate();
-        var (key, lease) = (Key, $"leader:{name}");
-        LeaseKeys.Validate(lease);
-        Reserve(lease).TryAddScoped<TService>();
-        Services.AddSingleton<IHostedService>(provider => ActivatorUtilities.CreateInstance<LeaderService>(
-            provider.Deployment(key), lease, options, (IServiceProvider scope) => scope.Deployment(key).GetRequiredService<TService>()));
+        AddLeader(name, configure, scope => scope.GetRequiredService<TService>());
+        Services.TryAddScoped<TService>();
         return this;
     }
 
@@ -185,8 +177,15 @@ public sealed class RedisCoordinationBuilder
         var options = new RecurringJobOptions();
         configure?.Invoke(options);
         options.Validate();
-        _ = cron is null ? null : new CronSchedule(cron, options.TimeZone.Id, name);
-        Reserve($"job:{name}").AddKeyedSingleton(Key, new JobDefinition(name, typeof(TJob), cron, options)).TryAddScoped<TJob>();
+        if (cron is not null)
+        {
+            // The constructor validates the expression.
+            _ = new CronSchedule(cron, options.TimeZone.Id, name);
+        }
+
+        Reserve($"job:{name}");
+        Services.AddKeyedSingleton(ConnectionName, new JobDefinition(name, typeof(TJob), cron, options));
+        Services.TryAddScoped<TJob>();
         return this;
     }
 
@@ -203,17 +202,37 @@ public sealed class RedisCoordinationBuilder
         return Configure(options => options.Handlers.Add(handler));
     }
 
+    private void AddLeader(string name, Action<LeaseOptions>? configure, Func<IServiceProvider, BackgroundService> create)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
+        var options = new LeaseOptions();
+        configure?.Invoke(options);
+        options.Validate();
+
+        var leaseName = $"leader:{name}";
+        LeaseKeys.Validate(leaseName);
+        Reserve(leaseName);
+        Services.AddSingleton<IHostedService>(provider => RootOf(provider).CreateLeaderService(leaseName, options, create));
+    }
+
+    private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(ConnectionName);
+
     /// <summary>Reserves the name of a leader service or a job, and lets its constructor request the lease.</summary>
-    private IServiceCollection Reserve(string name)
+    private void Reserve(string name)
     {
         var reserved = new ReservedName(ConnectionName, name);
-        if (Services.Any(service => service.ServiceType == typeof(ReservedName) && reserved.Equals(service.ImplementationInstance)))
+        var reservations = Services.Where(service => service.ServiceType == typeof(ReservedName));
+        if (reservations.Any(service => reserved.Equals(service.ImplementationInstance)))
         {
-            throw new ArgumentException($"'{name}' is already registered. Only one of them would run. Use another name.", nameof(name));
+            throw new ArgumentException(
+                $"'{name}' is already registered. Only one of them would run. Use another name.",
+                nameof(name));
         }
-        Services.AddSingleton(reserved).TryAddScoped<ScopedLease>();
+
+        Services.AddSingleton(reserved);
+        Services.TryAddScoped<ScopedLease>();
         Services.TryAddScoped<ILease>(provider => provider.GetRequiredService<ScopedLease>());
-        return Services;
     }
 
     private RedisCoordinationBuilder ConfigureType<TOptions>(

@@ -1,9 +1,5 @@
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -40,91 +36,27 @@ public static class RedisCoordinationServiceCollectionExtensions
     /// servers, the options start as a copy of that client's options.
     /// </param>
     public static RedisCoordinationBuilder AddRedisCoordinationCore(
-        this IServiceCollection services, string connectionName = "redis", Action<ConfigurationOptions>? configureOptions = null)
+        this IServiceCollection services,
+        string connectionName = "redis",
+        Action<ConfigurationOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
-        var (builder, names) = (new RedisCoordinationBuilder(services, connectionName), services.DeploymentNames());
+
+        var builder = new RedisCoordinationBuilder(services, connectionName);
         builder.Configure(options => options.ConfigureConnection += configureOptions);
+
+        var names = services.DeploymentNames();
         if (names.Contains(connectionName))
         {
             return builder;
         }
-        var key = names.Count == 0 ? null : connectionName;
-        services.AddOptions().AddLogging().TryAddSingleton(TimeProvider.System);
-        // Only the first deployment can belong to a region.
-        Add(provider => DeploymentFactory.Connect(provider, connectionName, guarded: key is null ? services : null));
-        // Add this service before the other hosted services, because they need the connection when they start.
-        Watch(Create<ConnectionMonitor>);
-        Add(services => new RegionRole(services.GetRequiredService<RedisDeployment>()));
-        Add<ILeaseProvider>(services => new RedisLeaseProvider(
-            services.GetRequiredService<RedisDeployment>(), services.GetRequiredService<DurableWriter>(),
-            services.GetRequiredService<TimeProvider>(), services.GetRequiredService<ILogger<RedisLeaseProvider>>()));
-        Add<ISharedLeaseProvider>(Create<SharedLeaseProvider>);
-        Add<ISemaphoreProvider>(Create<SemaphoreProvider>);
-        Add<ILeaseInspector>(Create<LeaseInspector>);
-        Add<IDeploymentInspector>(Create<DeploymentInspector>);
-        Add<IRateLimiters>(Create<RedisRateLimiters>);
-        Add<IRecurringJobs>(Create<RecurringJobs>);
-        Add<IJobClock>(Create<RedisJobClock>);
-        Add(Create<JobStore>);
-        Add(Create<JobAlarms>);
-        Add(Create<JobRunner>);
-        Add(services => new JobService(services, services.GetRequiredService<JobStore>(), services.GetRequiredService<TimeProvider>()));
-        Add<IConsumerGroups>(Create<RedisConsumerGroups>);
-        Add<IDeadLetters>(Create<RedisDeadLetters>);
-        Add(Create<DurableWriter>);
-        Add(services => new DefaultDurability(services.GetRequiredService<RedisDeployment>(), Options(services).Durability));
-        Add(services => new RecordTypes(Options(services).Records, Options(services).SerializerOptions));
-        Add(services => new ChannelTypes(Options(services).Channels, Options(services).SerializerOptions));
-        Add(services => new EventTypes(
-            Options(services).Events, Options(services).SerializerOptions, Options(services).StreamRetentionPeriod,
-            Options(services).Handlers.Select(handler => handler.Event)));
-        Add<IStorage>(Create<RedisStorage>);
-        Add(services => ActivatorUtilities.CreateInstance<RedisStore>(services, services.GetRequiredService<ILogger<RedisStore>>()));
-        Add<IRedisStore>(services => services.GetRequiredService<RedisStore>());
-        Add<IMarkStore>(services => services.GetRequiredService<RedisStore>());
-        Add<IEventPublisher>(Create<EventPublisher>);
-        Add<IChannels>(Create<RedisChannels>);
-        Add<ConsumerFactory>(services => (stream, routes, options) => ActivatorUtilities.CreateInstance<ConsumerGroup>(
-            services, stream, routes, options, services.GetRequiredService<ILogger<ConsumerGroup>>()));
-        Add(services => new ConsumerGroupService(services, Options(services).Handlers));
-        Add<IRedisCommands>(Create<RedisCommands>);
-        Add(_ => new ServerReadings());
-        Watch(services => ActivatorUtilities.CreateInstance<ServerMonitor>(services, key is null ? [] : [key]));
-        Watch(services => ActivatorUtilities.CreateInstance<ServerRequirements>(
-            services, Options(services).Durability ?? Durability.Memory));
-        // Services stop in reverse order. The jobs come last, because their runs may continue for a while.
-        Host(services => services.GetRequiredService<JobService>());
-        Host(services => services.GetRequiredService<ConsumerGroupService>());
-        Watch(Create<StreamMaintenance>);
-        Add(Create<InstanceReporter>);
-        Watch(services => services.GetRequiredService<InstanceReporter>());
-        Watch(Create<IndexSweeper>);
+
+        services.AddOptions();
+        services.AddLogging();
+        services.TryAddSingleton(TimeProvider.System);
         services.PostConfigure<RedisCoordinationOptions>(connectionName, options => options.Complete());
+        new DeploymentRegistration(services, connectionName, isFirst: names.Count == 0).Register();
         return builder;
-
-        RedisCoordinationOptions Options(IServiceProvider provider)
-            => provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName);
-
-        void Host(Func<IServiceProvider, IHostedService> create) => services.AddSingleton(provider => create(provider.Deployment(key)));
-
-        void Watch(Func<IServiceProvider, IHostedService> create)
-            => services.Add(new ServerServiceDescriptor(connectionName, provider => create(provider.Deployment(key))));
-
-        static T Create<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] T>(
-            IServiceProvider provider)
-            => ActivatorUtilities.CreateInstance<T>(provider);
-
-        void Add<T>(Func<IServiceProvider, T> create)
-            where T : class
-        {
-            // If the key is null, this adds a service without a key.
-            services.TryAdd(ServiceDescriptor.KeyedSingleton(key, (provider, _) => create(provider.Deployment(key))));
-            if (key is null)
-            {
-                services.AddKeyedSingleton(connectionName, (provider, _) => provider.GetRequiredService<T>());
-            }
-        }
     }
 }

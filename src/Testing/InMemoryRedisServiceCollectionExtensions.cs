@@ -4,7 +4,6 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Testing;
 
@@ -46,42 +45,57 @@ public static class InMemoryRedisServiceCollectionExtensions
     private static IReadOnlyList<string> NamesIn(IServiceCollection services)
     {
         ArgumentNullException.ThrowIfNull(services);
-        return services.DeploymentNames() is { Count: > 0 } names ? names : throw new InvalidOperationException(
-            "There is no deployment to replace. Call UseInMemoryRedis after AddRedisCoordination, for example in ConfigureTestServices.");
+
+        var names = services.DeploymentNames();
+        if (names.Count == 0)
+        {
+            throw new InvalidOperationException(
+                "There is no deployment to replace. Call UseInMemoryRedis after AddRedisCoordination, for example in "
+                + "ConfigureTestServices.");
+        }
+
+        return names;
     }
 
     private static void Replace(IServiceCollection services, string name, Func<IServiceProvider, InMemoryRedis> create)
     {
         var key = services.KeyOf(name);
-        foreach (var service in services.OfType<ServerServiceDescriptor>().Where(service => service.ConnectionName == name).ToList())
-        {
-            services.Remove(service);
-        }
-        Use(create);
+        RemoveServerServices(services, name, key);
+
+        services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => create(provider)));
         if (key is null)
         {
             services.TryAddKeyedSingleton(name, (provider, _) => provider.GetRequiredService<InMemoryRedis>());
         }
-        Use<RedisDeployment>(_ => throw new NotSupportedException($"UseInMemoryRedis has replaced the deployment '{name}', so there is no "
-            + "server for scripts, commands or the operators' page. Run this test against real Redis, or register your own IRedisCommands."));
-        Use(provider => provider.GetRequiredService<InMemoryRedis>().State);
-        Use(_ => new RegionRole(null));
-        Use(Create<MemoryHost>);
-        Use<IJobClock>(Create<MemoryJobClock>);
-        Use<IStorage>(provider => ActivatorUtilities.CreateInstance<MemoryStorage>(
-            provider, provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(name)));
-        Use<ILeaseProvider>(provider => new MemoryLeaseProvider(provider.GetRequiredService<MemoryState>(), LeaseKind.Plain));
-        Use<ISharedLeaseProvider>(Create<MemoryLeaseProviders>);
-        Use<ISemaphoreProvider>(Create<MemoryLeaseProviders>);
-        Use<ILeaseInspector>(Create<MemoryLeaseInspector>);
-        Use<IDeploymentInspector>(Create<MemoryDeploymentInspector>);
-        Use<IChannels>(Create<MemoryChannels>);
-        Use<IRateLimiters>(Create<MemoryRateLimiters>);
-        Use<IConsumerGroups>(Create<MemoryConsumerGroups>);
-        Use<IDeadLetters>(Create<MemoryDeadLetters>);
-        Use<ConsumerFactory>(provider => (stream, routes, options) => ActivatorUtilities.CreateInstance<MemoryConsumer>(
-            provider, stream, routes, options, provider.GetRequiredService<ILogger<ConsumerGroup>>()));
-        services.AddSingleton<IHostedService>(provider => provider.Deployment(key).GetRequiredService<MemoryHost>());
+
+        services.Replace(ServiceDescriptor.KeyedSingleton<IBackend>(name, (provider, _) => CreateBackend(provider, name)));
+        services.TryAddKeyedSingleton(name, (provider, _) => CreateHost(provider, name));
+        services.AddSingleton<IHostedService>(provider => provider.GetRequiredKeyedService<MemoryHost>(name));
+    }
+
+    private static MemoryBackend CreateBackend(IServiceProvider provider, string name) => new(
+        provider.GetRequiredKeyedService<InMemoryRedis>(name).State,
+        provider.GetRequiredKeyedService<DeploymentTypes>(name),
+        () => provider.GetRequiredKeyedService<MemoryHost>(name),
+        provider.GetRequiredService<ILoggerFactory>());
+
+    private static MemoryHost CreateHost(IServiceProvider provider, string name)
+    {
+        var state = provider.GetRequiredKeyedService<InMemoryRedis>(name).State;
+        var root = provider.Deployment(name);
+        return new MemoryHost(state, root.Types.Records, root.JobStore, root.JobRunner, root.Jobs);
+    }
+
+    private static void RemoveServerServices(IServiceCollection services, string name, string? key)
+    {
+        var monitors = services.OfType<ServerServiceDescriptor>().Where(service => service.ConnectionName == name);
+        foreach (var monitor in monitors.ToList())
+        {
+            services.Remove(monitor);
+        }
+
+        // A request for the connection now throws an exception that explains why there is none.
+        services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => provider.Deployment(name).Redis.Deployment));
 
         // The checks of consumers and jobs stay, because they also apply in memory.
         string[] serverChecks = key is null ? ["redis", "redis-server"] : [$"redis:{key}", $"redis-server:{key}"];
@@ -92,10 +106,5 @@ public static class InMemoryRedisServiceCollectionExtensions
                 check.Factory = _ => new MemoryDeploymentInspector();
             }
         });
-
-        void Use<T>(Func<IServiceProvider, T> factory)
-            where T : class => services.Replace(ServiceDescriptor.KeyedSingleton(key, (provider, _) => factory(provider.Deployment(key))));
-
-        static T Create<T>(IServiceProvider provider) => ActivatorUtilities.CreateInstance<T>(provider);
     }
 }

@@ -368,7 +368,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
 
         Assert.Empty((await host.Store.ListAsync<Account>("all")).Items);
 
-        await IndexSweeper.SweepAsync(host.Get<RedisStore>(), DateTimeOffset.UtcNow.AddDays(1), default);
+        await IndexSweeper.SweepAsync(host.Get<DeploymentRoot>().Store, DateTimeOffset.UtcNow.AddDays(1), default);
         Assert.Equal(0, await host.Database.KeyExistsAsync([$"index:{_name}:{{default}}:all", $"index:{_name}:{{default}}:@expiring"]));
     }
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Hosting.Internal;
 
@@ -32,6 +33,20 @@ public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisF
         ((ApplicationLifetime)provider.GetRequiredService<IHostApplicationLifetime>()).NotifyStarted();
         await Eventually.TrueAsync(() => recorder.Groups.Order().SequenceEqual(["one", "two"]), "both groups get the event");
         await host.StopAsync();
+    }
+
+    [Fact]
+    public async Task Second_deployment_does_not_fall_back_to_the_services_of_the_first()
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration["ConnectionStrings:redis"] = redis.ConnectionString;
+        builder.Services.AddRedisCoordinationCore();
+        builder.Services.AddRedisCoordinationCore("other");
+        builder.Services.RemoveAllKeyed<RedisDeployment>("other");
+        await using var services = builder.Services.BuildServiceProvider();
+
+        Assert.NotNull(services.GetRequiredService<IRedisStore>());
+        Assert.Throws<InvalidOperationException>(() => services.GetRequiredKeyedService<IRedisStore>("other"));
     }
 
     [Fact]

@@ -184,7 +184,7 @@ public sealed class AclTests
         await one.Store.WriteAsync(tx => tx.Delete<Account>("a"));
         Assert.Empty((await one.Store.ListAsync<Account>("all", descending: true)).Items);
         Assert.Equal("brief", (await one.Store.FindAsync<Account>("balance", new Account().Balance))?.Key);
-        await IndexSweeper.SweepAsync(one.Get<RedisStore>(), DateTimeOffset.UtcNow.AddDays(1), default);
+        await IndexSweeper.SweepAsync(one.Get<DeploymentRoot>().Store, DateTimeOffset.UtcNow.AddDays(1), default);
 
         await NothingWasRefusedAsync(own);
         await RefusedAsync(() => one.Store.GetAsync<Numbered>("a"));

@@ -1,4 +1,5 @@
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
 using AspireRedis.Puppet.Contending;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -31,8 +32,7 @@ public sealed class Bank(IHost host, HistoryLog log) : IAsyncDisposable
         });
         if (defect != StorageDefect.None)
         {
-            builder.Services.AddSingleton<IStorage>(
-                services => new BrokenStorage(ActivatorUtilities.CreateInstance<RedisStorage>(services), defect));
+            builder.Services.ChangeBackend(backend => backend.Storage = new BrokenStorage(backend.Storage, defect));
         }
         var host = builder.Build();
         await host.StartAsync();

@@ -22,7 +22,7 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
             .AddRedisCoordinationCore().Configure(options => options.Durability = Durability.Memory)
             .AddHandler<Happened, ConsumingService>("all", group => group.MinIdle = TimeSpan.FromSeconds(1))
             .Services.BuildServiceProvider();
-        _started = _services.GetRequiredService<ConsumerGroupService>().StartAsync(default);
+        _started = _services.GetRequiredService<DeploymentRoot>().Consumers.StartAsync(default);
     }
 
     public ConcurrentQueue<int> Handled { get; } = [];
@@ -57,7 +57,7 @@ internal sealed class ConsumingService : IEventHandler<ConsumingService.Happened
     public async ValueTask DisposeAsync()
     {
         await _started;
-        await _services.GetRequiredService<ConsumerGroupService>().StopAsync(default);
+        await _services.GetRequiredService<DeploymentRoot>().Consumers.StopAsync(default);
         await _services.DisposeAsync();
     }
 

@@ -150,7 +150,7 @@ public abstract class BatchCases : TestHosts
             }
             // Another instance handles a copy of one event.
             var context = batch.Events.Single(credit => credit.Context.EventId == copied).Context;
-            using var copy = new Delivery(Get<IMarkStore>(), Stream, "credited", context, new(), NullLogger.Instance);
+            using var copy = new Delivery(Get<DeploymentRoot>().Store, Stream, "credited", context, new(), NullLogger.Instance);
             await copy.Context.CommitAsync(tx => CreditAsync(tx, "copy"));
             isApplied = await CommitAsync(batch);
         };

@@ -48,7 +48,7 @@ public abstract class ConformanceCases : TestHosts
 
         await SoonAsync(async () => Assert.Null(await BalanceAsync("brief")));
 
-        Assert.NotNull(await Get<IStorage>().TimeToLiveAsync("account:{default}:code"));
+        Assert.NotNull(await Get<DeploymentRoot>().Backend.Storage.TimeToLiveAsync("account:{default}:code"));
         Assert.Equal(2, await BalanceAsync("kept"));
     }
 

@@ -157,7 +157,7 @@ public abstract class EvolutionCases : TestHosts
 
             // A read could hide a lost value behind an exception, so this checks the stored JSON too.
             var key = $"{upgrade.Name}:{{default}}:{id}";
-            var stored = StoredRecord.Parse(key, (await Get<IStorage>().ReadAsync(key, default)).Value)!;
+            var stored = StoredRecord.Parse(key, (await Get<DeploymentRoot>().Backend.Storage.ReadAsync(key, default)).Value)!;
             var expected = new JsonObject(model.Values.Select(field => KeyValuePair.Create(field.Name, field.Value?.DeepClone())));
             AssertSame(upgrade, expected, JsonNode.Parse(stored.Json.Span));
         }

@@ -1,7 +1,7 @@
 using System.Reflection;
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 using Xunit.Sdk;
 
 namespace AspireRedis.Testing.Tests.Cases;
@@ -181,7 +181,7 @@ public abstract class IndexCases : TestHosts
             {
                 var id = expiring.Order().ElementAt(random.Next(expiring.Count));
                 // As with an expiry, the key disappears without the store's knowledge.
-                await Get<IMarkStore>().TransactAsync(null, tx =>
+                await ((IMarkStore)Get<DeploymentRoot>().Store).TransactAsync(null, tx =>
                 {
                     tx.Write($"hold:{{default}}:{id}", null, null);
                     return Task.FromResult(true);
@@ -266,7 +266,7 @@ public abstract class IndexCases : TestHosts
     private async Task SweepAsync(int step)
     {
         using var limit = new CancellationTokenSource(Harness.Eventually.DefaultBound);
-        await IndexSweeper.SweepAsync(Get<RedisStore>(), Get<TimeProvider>().GetUtcNow() + (s_hour * (step + 2)), limit.Token);
+        await IndexSweeper.SweepAsync(Get<DeploymentRoot>().Store, Get<TimeProvider>().GetUtcNow() + (s_hour * (step + 2)), limit.Token);
     }
 
     private async Task<string> ListAsync(string index, object? value = null)
@@ -289,9 +289,9 @@ public abstract class IndexCases : TestHosts
         var key = $"index:hold:{{default}}:{list}";
         if (list[0] == '=')
         {
-            return (await Get<IStorage>().ReadAsync(key, default)).Value is null ? [] : [key];
+            return (await Get<DeploymentRoot>().Backend.Storage.ReadAsync(key, default)).Value is null ? [] : [key];
         }
-        return (await Get<IStorage>().ListAsync(key, null, 1000, descending: false, default)).Select(entry => $"{key} {entry.Id}");
+        return (await Get<DeploymentRoot>().Backend.Storage.ListAsync(key, null, 1000, descending: false, default)).Select(entry => $"{key} {entry.Id}");
     }
 
     private async Task<List<string>> AllEntriesAsync()
@@ -313,13 +313,13 @@ public abstract class IndexCases : TestHosts
         private IStorage _storage = null!;
         private string _key = "";
 
-        internal static void Install(IServiceCollection services, string key) => services.AddSingleton(provider =>
+        internal static void Install(IServiceCollection services, string key) => services.ChangeBackend(backend =>
         {
             var proxy = Create<IStorage, ForgetfulStorage>();
             var forgetful = (ForgetfulStorage)proxy;
-            forgetful._storage = provider.GetRequiredService<IStorage>();
+            forgetful._storage = backend.Storage;
             forgetful._key = key;
-            return ActivatorUtilities.CreateInstance<RedisStore>(provider, proxy, NullLogger.Instance);
+            backend.Storage = proxy;
         });
 
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)

@@ -89,7 +89,7 @@ public abstract class RecordCases : TestHosts
             async () => await Record.ExceptionAsync(() => Task.WhenAll(ids.Select(id => withoutUpcast.GetAsync<Renamed>(id)))) is null,
             "all records are rewritten");
         Assert.Equal(new Renamed(7), await withoutUpcast.GetAsync<Renamed>("0"));
-        Assert.NotNull(await Get<IStorage>().TimeToLiveAsync("account:{default}:0"));
+        Assert.NotNull(await Get<DeploymentRoot>().Backend.Storage.TimeToLiveAsync("account:{default}:0"));
         Assert.Equal(0, (await withoutUpcast.RewriteAsync<Renamed>()).Rewritten);
     }
 

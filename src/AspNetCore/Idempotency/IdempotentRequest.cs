@@ -38,10 +38,22 @@ internal sealed class IdempotentRequest(
     public static void AddTo(RedisCoordinationBuilder redis)
     {
         redis.Configure(options => options.SerializerOptions.TypeInfoResolverChain.Add(IdempotencyJson.Default));
-        redis.Services.AddScoped<IdempotentRequest>()
+        redis.Services.AddScoped(Create)
             .AddScoped<IIdempotentRequest>(services => services.GetRequiredService<IdempotentRequest>())
             .AddSingleton<MatcherPolicy, IdempotencyPolicy>()
             .AddTransient<IApiDescriptionProvider, IdempotencyDescriptions>();
+
+        static IdempotentRequest Create(IServiceProvider services)
+        {
+            var root = services.Deployment();
+            return new IdempotentRequest(
+                root.Store,
+                root.Store,
+                root.Types.Records,
+                services.GetRequiredService<ILeaseProvider>(),
+                services.GetRequiredService<IHostEnvironment>(),
+                services.GetRequiredService<ILogger<IdempotentRequest>>());
+        }
     }
 
     public async Task<CommitResult<TResult>> CommitAsync<TResult>(

@@ -46,7 +46,9 @@ public static class OperatorPageExtensions
         }
         var page = routes.MapGroup(path).ExcludeFromDescription();
         var gate = ActivatorUtilities.CreateInstance<PageGate>(services, options);
-        var deployment = services.Deployment(options.ConnectionName);
+        
+        // Mapping the page must not open the connection.
+        var deployment = new Lazy<DeploymentRoot>(() => services.Deployment(options.ConnectionName));
         var queries = new PageQueries(deployment, options);
         var actions = new PageActions(deployment, options);
 

@@ -1,6 +1,5 @@
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AspNetCore.Operations;
 
@@ -24,7 +23,7 @@ internal sealed record DeadLetterRequest(
     string? Cursor = null, bool IsConfirmed = false, string[]? Until = null);
 
 /// <summary>Makes the changes that operators request. Repeating a request is safe, except that it can run a job again.</summary>
-internal sealed class PageActions(IServiceProvider services, OperatorPageOptions options)
+internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions options)
 {
     private const int MaxBatch = 500;
 
@@ -32,7 +31,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
 
     public async Task<object> ChangeGroupAsync(string action, GroupRequest request, CancellationToken cancellationToken)
     {
-        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var scope = await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false);
         var stream = scope.KnownStream(request.Stream);
         return One(await (action switch
         {
@@ -45,7 +44,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
     public async Task<object> ChangeKeyAsync(string action, KeyRequest request, CancellationToken cancellationToken)
     {
         DemandAction(action, "pause", "resume", "delete");
-        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var scope = await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false);
         var stream = scope.KnownStream(request.Stream);
         if (action == "delete")
         {
@@ -63,7 +62,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
     public async Task<object> RetryAsync(string action, RetryRequest request, CancellationToken cancellationToken)
     {
         DemandAction(action, "retry");
-        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var scope = await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false);
         var entry = await scope.Letters.LocateAsync(scope.KnownStream(request.Stream), request.Id, cancellationToken).ConfigureAwait(false);
         var isPending = entry is { } found
             && await scope.Browser.RetryAsync(found.Part, request.Group, found.EntryId, cancellationToken).ConfigureAwait(false);
@@ -73,7 +72,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
     public async Task<object> ChangeTimerAsync(string action, TimerRequest request, CancellationToken cancellationToken)
     {
         DemandAction(action, "run", "cancel");
-        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var scope = await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false);
         var exists = await scope.Groups
             .ChangeTimerAsync(scope.KnownStream(request.Stream), request.Id, request.EventId, cancel: action == "cancel", cancellationToken)
             .ConfigureAwait(false);
@@ -82,7 +81,7 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
 
     public async Task<object> ChangeJobAsync(string action, JobRequest request, CancellationToken cancellationToken)
     {
-        var jobs = (await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false)).Jobs;
+        var jobs = (await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false)).Jobs;
         return One(await (action switch
         {
             "run" => jobs.RunNowAsync(request.Name, request.Argument, cancellationToken),
@@ -105,14 +104,14 @@ internal sealed class PageActions(IServiceProvider services, OperatorPageOptions
     public async Task<object> ForgetServiceAsync(string action, ServiceRequest request, CancellationToken cancellationToken)
     {
         DemandAction(action, "forget");
-        var count = await services.GetRequiredService<InstanceReporter>().ForgetAsync(request.Name, cancellationToken)
+        var count = await root.Value.Reporter.ForgetAsync(request.Name, cancellationToken)
             .ConfigureAwait(false);
         return One(count > 0, $"The service '{request.Name}' has no stopped instance.");
     }
 
     public async Task<object> ChangeDeadLettersAsync(string action, DeadLetterRequest request, CancellationToken cancellationToken)
     {
-        var scope = await PageScope.ReadAsync(services, cancellationToken).ConfigureAwait(false);
+        var scope = await PageScope.ReadAsync(root.Value, cancellationToken).ConfigureAwait(false);
         var letters = scope.Letters;
         var stream = scope.KnownStream(request.Stream);
         var missing = $"The stream '{stream}' has no dead letter '{request.Id}'. Someone may have requeued or deleted it.";

@@ -1,13 +1,12 @@
 using System.Text.Json;
 using AspireRedis.Coordination;
 using Microsoft.AspNetCore.Http;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>Reads what the page shows. Each request does little work, and returns the cursor <c>next</c> for the rest.</summary>
 /// <remarks>Names are query parameters, because ASP.NET Core cannot tell <c>%2F</c> from <c>%252F</c> in a path.</remarks>
-internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions options)
+internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions options)
 {
     private const int MaxEvents = 50;
     private const int MaxKeys = 10;
@@ -18,7 +17,7 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
 
     private readonly FieldMask _mask = new(options.HiddenFields);
 
-    private RedisDeployment Deployment => services.GetRequiredService<RedisDeployment>();
+    private RedisDeployment Deployment => root.Value.Redis.Deployment;
 
     public async Task<object> OverviewAsync(bool mayAct, HttpContext context)
     {
@@ -107,9 +106,9 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
 
     public async Task<object> ServersAsync(HttpContext context) => new
     {
-        Shards = await services.GetRequiredService<IDeploymentInspector>().DescribeShardsAsync(context.RequestAborted)
+        Shards = await root.Value.Backend.Inspector.DescribeShardsAsync(context.RequestAborted)
             .ConfigureAwait(false),
-        Memory = services.GetRequiredService<ServerReadings>().Values
+        Memory = root.Value.Redis.Readings.Values
             .Select(reading => new { reading.Node, Used = reading.Memory, Max = reading.MaxMemory }),
         Failovers = Deployment.Primaries.SelectMany(primary => primary.Route?.Observer.Recent ?? []).OrderByDescending(report => report.At),
     };
@@ -144,7 +143,7 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
     {
         try
         {
-            var browser = ActivatorUtilities.CreateInstance<RecordBrowser>(services);
+            var browser = new RecordBrowser(Deployment, root.Value.Backend.Storage);
             return await browser.FindAsync(name, id, cancellationToken).ConfigureAwait(false) is not { } found ? null
                 : new { name, found.Partitions, Record = ViewOf(found.Record), History = found.History.Select(past => ViewOf(past)) };
         }
@@ -154,7 +153,7 @@ internal sealed class PageQueries(IServiceProvider services, OperatorPageOptions
         }
     }
 
-    private Task<PageScope> ScopeAsync(HttpContext context) => PageScope.ReadAsync(services, context.RequestAborted);
+    private Task<PageScope> ScopeAsync(HttpContext context) => PageScope.ReadAsync(root.Value, context.RequestAborted);
 
     private object ViewOf(StoredEvent stored, string? cursor = null)
     {

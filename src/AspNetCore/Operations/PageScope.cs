@@ -1,20 +1,19 @@
 using AspireRedis.Coordination;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AspNetCore.Operations;
 
 /// <summary>The streams and jobs that one request may use: those of this instance, and those that other instances have reported.</summary>
 internal sealed class PageScope
 {
-    private readonly IServiceProvider _services;
+    private readonly DeploymentRoot _root;
 
-    private PageScope(IServiceProvider services, List<InstanceReport> instances, string? failure)
+    private PageScope(DeploymentRoot root, List<InstanceReport> instances, string? failure)
     {
-        _services = services;
+        _root = root;
         Instances = instances;
         Failure = failure;
         var streams = instances.SelectMany(instance => instance.Streams);
-        Events = services.GetRequiredService<EventTypes>().With(streams.Select(stream => new EventStream(stream.Name, stream.Partitions)));
+        Events = root.Types.Events.With(streams.Select(stream => new EventStream(stream.Name, stream.Partitions)));
     }
 
     /// <summary>Gets the running instances, and the last instance of each service that has no running one.</summary>
@@ -25,26 +24,26 @@ internal sealed class PageScope
 
     public EventTypes Events { get; }
 
-    public EventBrowser Browser => ActivatorUtilities.CreateInstance<EventBrowser>(_services, Events);
+    public EventBrowser Browser => new(_root.Redis.Deployment, Events);
 
-    public RedisConsumerGroups Groups => ActivatorUtilities.CreateInstance<RedisConsumerGroups>(_services, Events);
+    public RedisConsumerGroups Groups => _root.Redis.CreateConsumerGroups(Events, _root.Store);
 
-    public RedisDeadLetters Letters => ActivatorUtilities.CreateInstance<RedisDeadLetters>(_services, Events);
+    public RedisDeadLetters Letters => _root.Redis.CreateDeadLetters(Events, _root.Store);
 
     public RecurringJobs Jobs
     {
         get
         {
-            var jobs = ActivatorUtilities.CreateInstance<RecurringJobs>(_services);
+            var jobs = new RecurringJobs(_root.JobService, _root.JobStore, _root.Backend.JobClock);
             jobs.OfOtherServices = Instances.SelectMany(instance => instance.Jobs).Select(job => new JobDefinition(
                 job.Name, typeof(IRecurringJob), null, new() { OverdueAfter = job.OverdueAfter, FreesMemory = job.FreesMemory }));
             return jobs;
         }
     }
 
-    public static async Task<PageScope> ReadAsync(IServiceProvider services, CancellationToken cancellationToken)
+    public static async Task<PageScope> ReadAsync(DeploymentRoot root, CancellationToken cancellationToken)
     {
-        var reporter = services.GetRequiredService<InstanceReporter>();
+        var reporter = root.Reporter;
         var own = reporter.Describe();
         try
         {
@@ -52,12 +51,12 @@ internal sealed class PageScope
             var all = stored.Where(report => report.Id != own.Id).OrderByDescending(report => report.At).Prepend(own).ToList();
             var running = all.FindAll(report => report.IsRunning);
             var stopped = all.ExceptBy(running.Select(report => report.Service), report => report.Service);
-            return new PageScope(services, [.. running, .. stopped], reporter.Failure);
+            return new PageScope(root, [.. running, .. stopped], reporter.Failure);
         }
         catch (Exception e) when (PageGate.IsOfRedis(e))
         {
             // The health checks of this instance explain the outage.
-            return new PageScope(services, [own], e.Message);
+            return new PageScope(root, [own], e.Message);
         }
     }
 

@@ -1,11 +1,11 @@
 using AspireRedis.Coordination.Diagnostics;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace AspireRedis.Coordination;
 
 /// <summary>Runs a <see cref="JobScheduler"/> for each job name for the lifetime of the host.</summary>
-internal sealed class JobService(IServiceProvider services, JobStore store, TimeProvider clock) : IHostedLifecycleService, IDisposable
+internal sealed class JobService(IEnumerable<JobScheduler> schedulers, TimeProvider clock)
+    : IHostedLifecycleService, IDisposable
 {
     // The time that interrupted jobs get to end and to record their outcome, after the host's own timeout.
     private static readonly TimeSpan s_lastWait = TimeSpan.FromSeconds(5);
@@ -16,7 +16,7 @@ internal sealed class JobService(IServiceProvider services, JobStore store, Time
     private Task _running = Task.CompletedTask;
 
     public IReadOnlyDictionary<string, JobScheduler> Schedulers { get; }
-        = store.Jobs.ToDictionary(job => job.Name, job => ActivatorUtilities.CreateInstance<JobScheduler>(services, job));
+        = schedulers.ToDictionary(scheduler => scheduler.Job.Name);
 
     public Task StartAsync(CancellationToken cancellationToken)
     {

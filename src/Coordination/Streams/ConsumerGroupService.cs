@@ -16,14 +16,18 @@ internal sealed class ConsumerGroupService : BackgroundService
     private readonly IHostApplicationLifetime? _host;
 
     /// <exception cref="InvalidOperationException">The handlers or options of a group contradict each other.</exception>
-    public ConsumerGroupService(IServiceProvider services, IEnumerable<HandlerRegistration> handlers)
+    public ConsumerGroupService(
+        IEnumerable<HandlerRegistration> handlers,
+        EventTypes events,
+        ConsumerFactory createConsumer,
+        IOptionsMonitor<ConsumerGroupOptions> groupOptions,
+        IServiceScopeFactory scopes,
+        IHostApplicationLifetime? host)
     {
-        _host = services.GetService<IHostApplicationLifetime>();
-        var events = services.GetRequiredService<EventTypes>();
-        var scopes = services.GetRequiredService<IServiceScopeFactory>();
+        _host = host;
         foreach (var group in handlers.GroupBy(handler => handler.Group))
         {
-            var options = services.GetRequiredService<IOptionsMonitor<ConsumerGroupOptions>>().Get(group.Key);
+            var options = groupOptions.Get(group.Key);
             options.Group = group.Key;
             options.Validate();
 
@@ -40,7 +44,7 @@ internal sealed class ConsumerGroupService : BackgroundService
                 ValidateTypes(group.Key, stream, events);
                 EventRoute[] routes = [.. stream.Select(handler => handler.CreateRoute(events.Of(handler.Event), scopes))];
                 ValidateFairness(group.Key, routes);
-                _groups.Add(services.GetRequiredService<ConsumerFactory>()(stream.Key, routes, options));
+                _groups.Add(createConsumer(stream.Key, routes, options));
             }
         }
 

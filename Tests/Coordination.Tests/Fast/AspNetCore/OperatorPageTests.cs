@@ -83,7 +83,7 @@ public sealed class OperatorPageTests
     public async Task Silent_instance_counts_as_stopped_and_its_successor_removes_it()
     {
         await using var host = await StartAsync();
-        var reporter = host.Get<InstanceReporter>();
+        var reporter = host.Get<DeploymentRoot>().Reporter;
         var database = host.Get<RedisDeployment>().Database;
         await reporter.ReportAsync(default);
         foreach (var service in (string[])["Worker", "Other"])
@@ -109,7 +109,7 @@ public sealed class OperatorPageTests
         await using var other = await StartAsync(host.ConnectionString, configure: services => services.AddHealthChecks()
             .AddCheck("gateway", () => HealthCheckResult.Degraded("The gateway is slow."))
             .AddCheck("disk", () => throw new IOException("The disk is missing.")));
-        await other.Get<InstanceReporter>().ReportAsync(default);
+        await other.Get<DeploymentRoot>().Reporter.ReportAsync(default);
 
         var instances = await InstancesAsync(host, "Orders.Api");
 
@@ -150,7 +150,7 @@ public sealed class OperatorPageTests
         await host.ActAsync(
             "jobs/cancel", new { name = Job, argument = "7", occurrence = occurrence.AddDays(-1) }, HttpStatusCode.Conflict);
 
-        Assert.False((await host.Get<JobStore>().GetAsync($"{Job}:7", default))!.Open!.IsCancelled);
+        Assert.False((await host.Get<DeploymentRoot>().JobStore.GetAsync($"{Job}:7", default))!.Open!.IsCancelled);
         await host.ActAsync("jobs/cancel", new { name = Job, argument = "7", occurrence });
         await Eventually.TrueAsync(
             async () => (await jobs.GetAsync(Job, "7"))!.History[0].Outcome == RecurringJobOutcome.Cancelled, "the run is cancelled");

@@ -108,7 +108,7 @@ public sealed class ClusterDeploymentTests(ClusterFixture redis)
         using (var host = builder.Build())
         {
             await host.StartAsync();
-            await host.Services.GetRequiredService<DurableWriter>()
+            await host.Services.Deployment().Redis.Writer
                 .EvaluateAsync(s_count, ["hosted"], [], Durability.Replica, default);
             await host.StopAsync();
         }

@@ -79,7 +79,7 @@ public sealed class ClusterScalingTests
         {
             await other.UntilHealthAsync(check, HealthStatus.Healthy);
         }
-        Assert.Equal(3, other.Get<ServerReadings>().Count);
+        Assert.Equal(3, other.Get<DeploymentRoot>().Redis.Readings.Count);
 
         // Two workers in different hosts compete for each account and its lock.
         async Task WorkAsync(int worker)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using AspireRedis.Harness;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Coordination.Tests.Support;
@@ -44,7 +45,7 @@ internal sealed class JobScene(string connectionString, string? start = null) : 
             Configure?.Invoke(app);
             if (start is not null)
             {
-                app.Services.AddSingleton<IJobClock>(this);
+                app.Services.ChangeBackend(backend => backend.JobClock = this);
             }
         }, clock);
         _instances.Add(instance);

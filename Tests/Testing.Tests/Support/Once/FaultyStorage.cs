@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Testing.Tests.Support;
@@ -17,14 +18,13 @@ internal class FaultyStorage : DispatchProxy
     /// <param name="hasPlantedFault">true if a commit whose reply is lost also loses its marks, as if they were written separately.</param>
     public static void AddTo(IServiceCollection services, bool hasPlantedFault)
     {
-        var original = services.Last(service => service.ServiceType == typeof(IStorage) && !service.IsKeyedService);
-        services.AddSingleton(provider =>
+        services.ChangeBackend(backend =>
         {
             var proxy = Create<IStorage, FaultyStorage>();
             var faulty = (FaultyStorage)proxy;
-            faulty._storage = (IStorage)original.ImplementationFactory!(provider);
+            faulty._storage = backend.Storage;
             faulty._hasPlantedFault = hasPlantedFault;
-            return proxy;
+            backend.Storage = proxy;
         });
     }
 

@@ -1,0 +1,24 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The record, event and message types of one deployment, and the options that they come from.</summary>
+internal sealed class DeploymentTypes
+{
+    public DeploymentTypes(RedisCoordinationOptions options)
+    {
+        var json = options.SerializerOptions;
+        var handledEvents = options.Handlers.Select(handler => handler.Event);
+
+        Options = options;
+        Records = new RecordTypes(options.Records, json);
+        Events = new EventTypes(options.Events, json, options.StreamRetentionPeriod, handledEvents);
+        Channels = new ChannelTypes(options.Channels, json);
+    }
+
+    public RedisCoordinationOptions Options { get; }
+
+    public RecordTypes Records { get; }
+
+    public EventTypes Events { get; }
+
+    public ChannelTypes Channels { get; }
+}

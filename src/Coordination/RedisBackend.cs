@@ -1,0 +1,102 @@
+using AspireRedis.Coordination.Streams.Consuming;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Creates and owns the parts of a deployment that send commands to Redis.</summary>
+internal sealed class RedisBackend : IBackend, IAsyncDisposable
+{
+    private readonly TimeProvider _clock;
+    private readonly ILoggerFactory _loggers;
+    private readonly RedisLeaseProvider _leases;
+    private readonly SharedLeaseProvider _sharedLeases;
+    private readonly SemaphoreProvider _semaphores;
+    private readonly RedisRateLimiters _rateLimiters;
+
+    public RedisBackend(
+        RedisDeployment deployment,
+        DeploymentTypes types,
+        IOptions<DurableWriterOptions> writerOptions,
+        TimeProvider clock,
+        ILoggerFactory loggers)
+    {
+        _clock = clock;
+        _loggers = loggers;
+        Writer = new DurableWriter(deployment, writerOptions);
+        _leases = new RedisLeaseProvider(deployment, Writer, clock, loggers.CreateLogger<RedisLeaseProvider>());
+        _sharedLeases = new SharedLeaseProvider(deployment, clock, loggers.CreateLogger<SharedLeaseProvider>());
+        _semaphores = new SemaphoreProvider(deployment, clock, loggers.CreateLogger<SemaphoreProvider>());
+        _rateLimiters = new RedisRateLimiters(deployment, clock, loggers.CreateLogger<RedisRateLimiters>());
+
+        Deployment = deployment;
+        Durability = new DefaultDurability(deployment, types.Options.Durability);
+        Region = new RegionRole(deployment);
+        Storage = new RedisStorage(deployment, Writer, Durability);
+        JobClock = new RedisJobClock(deployment);
+        LeaseInspector = new LeaseInspector(deployment);
+        Inspector = new DeploymentInspector(deployment);
+        Channels = new RedisChannels(deployment, types.Channels, loggers.CreateLogger<RedisChannels>());
+        Commands = new RedisCommands(deployment, Writer, Durability, _leases);
+    }
+
+    public RedisDeployment Deployment { get; }
+
+    public DurableWriter Writer { get; }
+
+    public DefaultDurability Durability { get; }
+
+    public IRedisCommands Commands { get; }
+
+    public ServerReadings Readings { get; } = new();
+
+    public RegionRole Region { get; }
+
+    public IStorage Storage { get; set; }
+
+    public IJobClock JobClock { get; set; }
+
+    public ILeaseProvider Leases => _leases;
+
+    public ISharedLeaseProvider SharedLeases => _sharedLeases;
+
+    public ISemaphoreProvider Semaphores => _semaphores;
+
+    public ILeaseInspector LeaseInspector { get; }
+
+    public IDeploymentInspector Inspector { get; }
+
+    public IRateLimiters RateLimiters => _rateLimiters;
+
+    public IChannels Channels { get; }
+
+    public RedisConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
+        => new(Deployment, events, Writer, Durability, marks);
+
+    public RedisDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks) => new(Deployment, events, marks);
+
+    public IConsumer CreateConsumer(
+        EventStream stream,
+        EventRoute[] routes,
+        ConsumerGroupOptions options,
+        IMarkStore marks)
+    {
+        var logger = _loggers.CreateLogger<ConsumerGroup>();
+        return new ConsumerGroup(
+            Deployment, stream, routes, options, Writer, Durability, _rateLimiters, marks, _clock, logger);
+    }
+
+    IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events, IMarkStore marks)
+        => CreateConsumerGroups(events, marks);
+
+    IDeadLetters IBackend.CreateDeadLetters(EventTypes events, IMarkStore marks) => CreateDeadLetters(events, marks);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _rateLimiters.DisposeAsync().ConfigureAwait(false);
+        await _semaphores.DisposeAsync().ConfigureAwait(false);
+        await _sharedLeases.DisposeAsync().ConfigureAwait(false);
+        await _leases.DisposeAsync().ConfigureAwait(false);
+        await Writer.DisposeAsync().ConfigureAwait(false);
+    }
+}

@@ -1,0 +1,63 @@
+using AspireRedis.Coordination;
+using AspireRedis.Coordination.Streams.Consuming;
+using Microsoft.Extensions.Logging;
+
+namespace AspireRedis.Testing;
+
+/// <summary>Creates and owns the parts of a deployment that keep their data in memory.</summary>
+/// <param name="state">The data, which several hosts can share.</param>
+/// <param name="types">The types of the deployment.</param>
+/// <param name="host">Returns the host. It is created after the backend, because it needs the jobs.</param>
+/// <param name="loggers">The logger factory.</param>
+internal sealed class MemoryBackend(
+    MemoryState state,
+    DeploymentTypes types,
+    Func<MemoryHost> host,
+    ILoggerFactory loggers) : IBackend, IAsyncDisposable
+{
+    private readonly MemoryLeaseProvider _leases = new(state, LeaseKind.Plain);
+    private readonly MemoryLeaseProviders _sharedLeases = new(state);
+    private readonly MemoryLeaseProviders _semaphores = new(state);
+    private readonly MemoryRateLimiters _rateLimiters = new(state);
+
+    public RegionRole Region { get; } = new(deployment: null);
+
+    public IStorage Storage { get; set; } = new MemoryStorage(state, types.Records, types.Events, types.Options);
+
+    public IJobClock JobClock { get; set; } = new MemoryJobClock(state);
+
+    public ILeaseProvider Leases => _leases;
+
+    public ISharedLeaseProvider SharedLeases => _sharedLeases;
+
+    public ISemaphoreProvider Semaphores => _semaphores;
+
+    public ILeaseInspector LeaseInspector { get; } = new MemoryLeaseInspector(state);
+
+    public IDeploymentInspector Inspector { get; } = new MemoryDeploymentInspector();
+
+    public IRateLimiters RateLimiters => _rateLimiters;
+
+    public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateLogger<RedisChannels>());
+
+    public IConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
+        => new MemoryConsumerGroups(state, events, marks);
+
+    public IDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks)
+        => new MemoryDeadLetters(state, events, marks);
+
+    public IConsumer CreateConsumer(
+        EventStream stream,
+        EventRoute[] routes,
+        ConsumerGroupOptions options,
+        IMarkStore marks)
+        => new MemoryConsumer(state, host(), stream, routes, options, marks, loggers.CreateLogger<ConsumerGroup>());
+
+    public async ValueTask DisposeAsync()
+    {
+        await _rateLimiters.DisposeAsync().ConfigureAwait(false);
+        _semaphores.Dispose();
+        _sharedLeases.Dispose();
+        _leases.Dispose();
+    }
+}
