@@ -10,12 +10,11 @@ internal static class BackendFaults
     public static void ChangeBackend(this IServiceCollection services, Action<IBackend> change)
     {
         var name = services.DeploymentNames()[0];
-        var original = services.Last(service => service.ServiceType == typeof(IBackend) && name.Equals(service.ServiceKey));
-        services.AddKeyedSingleton(name, (provider, key) =>
+        var original = services.Last(service => service.ServiceType == typeof(DeploymentRoot) && !service.IsKeyedService);
+        services.AddSingleton(provider =>
         {
-            var backend = (IBackend)original.KeyedImplementationFactory!(provider, key);
-            change(backend);
-            return backend;
+            change(provider.GetRequiredKeyedService<IBackend>(name));
+            return (DeploymentRoot)original.ImplementationFactory!(provider);
         });
     }
 }
