@@ -30,8 +30,13 @@ internal static class Outbox
         await outbox.SaveChangesAndFlushMessagesAsync();
     });
 
-    public static void ConfigureRedis(IServiceCollection services)
+    public static void ConfigureRedis(IServiceCollection services, NpgsqlDataSource dataSource)
     {
+        using (var db = new RedisSalesDb(new DbContextOptionsBuilder<RedisSalesDb>().UseNpgsql(dataSource).Options))
+        {
+            db.Database.EnsureCreated();
+        }
+
         AddContext<RedisSalesDb>(services);
         services.AddRedisCoordinationCore()
             .AddOutboxAndInbox<RedisSalesDb>("sales")

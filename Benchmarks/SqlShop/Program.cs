@@ -1,4 +1,5 @@
-// The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain --urls URL
+// The shop without Redis. Usage: SqlShop inventory|orders|notifications|chain|outbox --urls URL
+// The role outbox-redis is our side of the suite outbox. It is here so that both sides share their host and their data.
 // Settings: ConnectionStrings:shop, ServiceKey, InventoryUrl, OrdersUrl, PickupFolder.
 using Microsoft.EntityFrameworkCore;
 using Npgsql;
@@ -15,6 +16,8 @@ var role = args[0];
     "orders" => (Orders.Configure, Orders.Map),
     "notifications" => (Notifications.Configure, _ => { }),
     "chain" => (Chain.Configure, Chain.Map),
+    "outbox" => (Outbox.ConfigureWolverine, Outbox.MapWolverine),
+    "outbox-redis" => ((_, _) => { }, Outbox.MapRedis),
     _ => throw new ArgumentException($"Unknown role '{role}'."),
 };
 
@@ -26,7 +29,22 @@ var database = "Maximum Pool Size=24;Max Auto Prepare=100;Auto Prepare Min Usage
 var dataSource = NpgsqlDataSource.Create(database);
 builder.Services.AddSingleton(dataSource).AddDbContextPool<ShopDb>(
     db => db.UseNpgsql(dataSource).UseQueryTrackingBehavior(QueryTrackingBehavior.NoTracking).EnableThreadSafetyChecks(false));
-builder.UseWolverine(options =>
+if (role == "outbox-redis")
+{
+    Outbox.ConfigureRedis(builder.Services, dataSource);
+}
+else
+{
+    builder.UseWolverine(ConfigureWolverine);
+}
+
+var app = builder.Build();
+app.UseExceptionHandler();
+app.MapHealthChecks("/health");
+service.Map(app);
+app.Run();
+
+void ConfigureWolverine(WolverineOptions options)
 {
     options.ServiceName = role;
     options.Discovery.DisableConventionalDiscovery();
@@ -38,10 +56,4 @@ builder.UseWolverine(options =>
     options.OnAnyException().RetryWithCooldown([.. Enumerable.Range(1, 20).Select(i => TimeSpan.FromSeconds(i))]);
     options.Durability.DurabilityMetricsEnabled = false;
     service.Configure(options, builder.Configuration);
-});
-
-var app = builder.Build();
-app.UseExceptionHandler();
-app.MapHealthChecks("/health");
-service.Map(app);
-app.Run();
+}

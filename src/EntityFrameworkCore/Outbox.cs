@@ -8,7 +8,8 @@ namespace AspireRedis.EntityFrameworkCore;
 
 /// <summary>One outbox, as this process sees it. Safe for concurrent use.</summary>
 /// <remarks>It resolves services late, because the tools for migrations create a context without Redis.</remarks>
-internal abstract class Outbox(string name, OutboxOptions options, IServiceProvider services) : IOutbox, IHealthCheck
+internal abstract class Outbox(string name, OutboxOptions options, string connectionName, IServiceProvider services)
+    : IOutbox, IHealthCheck
 {
     private volatile bool _hasRelay;
 
@@ -16,9 +17,9 @@ internal abstract class Outbox(string name, OutboxOptions options, IServiceProvi
 
     public OutboxOptions Options => options;
 
-    public RedisStore Store => field ??= services.GetRequiredService<RedisStore>();
+    public RedisStore Store => field ??= services.Deployment(connectionName).Store;
 
-    public IChannels Channels => services.GetRequiredService<IChannels>();
+    public IChannels Channels => services.Deployment(connectionName).Backend.Channels;
 
     public long Now => Store.Clock.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -113,8 +114,8 @@ internal abstract class Outbox(string name, OutboxOptions options, IServiceProvi
 }
 
 /// <summary>The outbox of one type of context.</summary>
-internal sealed class Outbox<TContext>(string name, OutboxOptions options, IServiceProvider services)
-    : Outbox(name, options, services)
+internal sealed class Outbox<TContext>(string name, OutboxOptions options, string connectionName, IServiceProvider services)
+    : Outbox(name, options, connectionName, services)
     where TContext : DbContext
 {
     protected override Type ContextType => typeof(TContext);

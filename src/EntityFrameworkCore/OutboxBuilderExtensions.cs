@@ -37,12 +37,10 @@ public static class OutboxBuilderExtensions
             throw new ArgumentException($"{typeof(TContext).Name} already has an outbox.", nameof(name));
         }
 
-        var key = services.KeyOf(redis.ConnectionName);
         redis.AddLeaderService<OutboxRelay<TContext>>($"outbox:{name}", lease => lease.Ttl = options.LeaseTtl);
-        services.AddSingleton(provider => new Outbox<TContext>(name, options, provider.Deployment(key)));
+        services.AddSingleton(provider => new Outbox<TContext>(name, options, redis.ConnectionName, provider));
         services.AddSingleton<IOutbox>(OutboxOf);
-        services.AddHostedService(
-            provider => ActivatorUtilities.CreateInstance<OutboxMonitor<TContext>>(provider.Deployment(key)));
+        services.AddHostedService<OutboxMonitor<TContext>>();
         services.ConfigureDbContext<TContext>(
             (provider, database) => database.AddInterceptors(new OutboxInterceptor(OutboxOf(provider))));
         if (!options.DisableHealthChecks)

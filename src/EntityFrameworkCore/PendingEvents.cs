@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Transactions;
 using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Infrastructure;

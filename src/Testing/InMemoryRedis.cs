@@ -50,7 +50,7 @@ public sealed class InMemoryRedis
 
     internal MemoryState State { get; }
 
-    /// <summary>Waits until all due events, channel messages and jobs have been handled, including those that they cause.</summary>
+    /// <summary>Waits until all due events, outboxes, channel messages and jobs have been handled, including those that they cause.</summary>
     /// <remarks>
     /// Does not wait for timers and retries that are due later, handlers that sleep on a <see cref="TestClock"/>, paused groups, leader
     /// services, or HTTP requests.
@@ -58,6 +58,16 @@ public sealed class InMemoryRedis
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="TimeoutException">Work was still running after <see cref="IdleTimeout"/>. The message names it.</exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
+    {
+        var outboxes = new MemoryOutboxes(State, IdleTimeout);
+        do
+        {
+            await WaitForWorkInRedisAsync(cancellationToken).ConfigureAwait(false);
+        }
+        while (!await outboxes.AreIdleAsync(cancellationToken).ConfigureAwait(false));
+    }
+
+    private async Task WaitForWorkInRedisAsync(CancellationToken cancellationToken)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(IdleTimeout);

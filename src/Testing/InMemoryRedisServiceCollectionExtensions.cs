@@ -83,7 +83,10 @@ public static class InMemoryRedisServiceCollectionExtensions
     {
         var state = provider.GetRequiredKeyedService<InMemoryRedis>(name).State;
         var root = provider.Deployment(name);
-        return new MemoryHost(state, root.Types.Records, root.JobStore, root.JobRunner, root.Jobs);
+        return new MemoryHost(state, root.Types.Records, root.JobStore, root.JobRunner, root.Jobs)
+        {
+            Outboxes = [.. provider.GetServices<IOutbox>()],
+        };
     }
 
     private static void RemoveServerServices(IServiceCollection services, string name, string? key)

@@ -16,6 +16,8 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
     // Never disposed, because a stuck job may outlive the host.
     private readonly CancellationTokenSource _stopping = new();
 
+    public IOutbox[] Outboxes { get; init; } = [];
+
     public bool HasStopped => _stopping.IsCancellationRequested;
 
     /// <summary>Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.</summary>

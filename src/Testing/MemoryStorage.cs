@@ -129,7 +129,11 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     }
 
     private StoredStream StreamOf(Change change)
-        => state.StreamOf(events.Streams.First(stream => stream.Parts.Any(part => part.Key == change.Key)).Name);
+    {
+        // An outbox can relay the events of a stream that this host does not know.
+        var known = events.Streams.FirstOrDefault(stream => stream.Parts.Any(part => part.Key == change.Key));
+        return state.StreamOf(known?.Name ?? change.Key.Split(":{")[0]);
+    }
 
     private static NameValueEntry[] Pairs(RedisValue[] fields) => [.. fields.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]))];
 }

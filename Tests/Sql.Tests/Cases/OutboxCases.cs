@@ -206,7 +206,7 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
     [DatabaseFact]
     public async Task Timers_are_scheduled_replaced_and_cancelled_by_a_plain_save()
     {
-        var app = await StartAsync();
+        var app = await StartAsync(new App { Handle = App.NoteAsync });
         await app.SaveAsync(ledger =>
         {
             ledger.Schedule(new Numbered("a", 1), TimeSpan.FromSeconds(1), "replaced");

@@ -119,13 +119,13 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
-    public void Ids_that_the_client_generates_are_rejected()
+    public async Task Ids_that_the_client_generates_are_rejected()
     {
         var services = new ServiceCollection().AddDbContext<HiLo>(options => options.UseNpgsql(postgres.ConnectionString + ";Pooling=false"));
         services.AddRedisCoordinationCore().AddOutboxAndInbox<HiLo>("hilo");
-        using var provider = services.UseInMemoryRedis().BuildServiceProvider();
+        await using var provider = services.UseInMemoryRedis().BuildServiceProvider();
         var database = provider.GetRequiredService<HiLo>();
-        database.Database.EnsureCreated();
+        await database.Database.EnsureCreatedAsync();
 
         var rejection = Assert.Throws<InvalidOperationException>(() => database.Publish(new Said("unordered")));
 
