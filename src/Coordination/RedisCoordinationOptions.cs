@@ -32,7 +32,7 @@ public sealed class RedisCoordinationOptions
 
     internal Action<StackExchange.Redis.ConfigurationOptions>? ConfigureConnection { get; set; }
 
-    internal Dictionary<Type, RecordOptions> Records { get; } = [];
+    internal Dictionary<Type, RecordDeclaration> Records { get; } = [];
 
     internal Dictionary<Type, EventOptions> Events { get; } = [];
 

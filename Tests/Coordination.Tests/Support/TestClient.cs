@@ -115,10 +115,10 @@ internal sealed class TestClient : IAsyncDisposable
     public IRedisStore StoreOf<T>(TestTopic<T> topic)
         where T : class
     {
-        var progress = new RecordOptions { Name = Progress.NameOf(topic.Name), Partitions = topic.Partitions };
+        var progress = new RecordDeclaration { Name = Progress.NameOf(topic.Name), Partitions = topic.Partitions };
         var json = JsonSerializerOptions.Web;
         return new RedisStore(
-            _storage, Leases, new RecordTypes(new Dictionary<Type, RecordOptions> { [typeof(Progress)] = progress }, json),
+            _storage, Leases, new RecordTypes(new Dictionary<Type, RecordDeclaration> { [typeof(Progress)] = progress }, json),
             topic.Types, new ChannelTypes(new Dictionary<Type, ChannelOptions>(), json), Clock, NullLogger.Instance);
     }
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
+using System.Text;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -146,7 +147,10 @@ internal sealed class JobRunner(
             logger.Log(outcome == RecurringJobOutcome.Failed ? LogLevel.Error : LogLevel.Debug, error,
                 "The job {Job} of {Occurrence:O} failed in attempt {Attempt}.", id, open.Occurrence, open.Failures + 1);
         }
-        return new(outcome, duration, error?.Message[..Math.Min(error.Message.Length, MaxErrorLength)], _instance);
+        var message = error?.Message[..Math.Min(error.Message.Length, MaxErrorLength)];
+        // A record must not contain half of a surrogate pair. The conversion replaces it.
+        var validMessage = message is null ? null : Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(message));
+        return new(outcome, duration, validMessage, _instance);
 
         // The tokens count more than the exception, because a job may return normally when it is cancelled.
         (RecurringJobOutcome, Exception?) Judge(Exception? thrown)

@@ -18,7 +18,8 @@ public interface IRedisTransaction
     /// <summary>Creates or replaces a record. Stored properties that this code does not know are kept.</summary>
     /// <remarks>
     /// If the stored record is unreadable or has a newer version, the transaction fails with an <see cref="InvalidDataException"/>.
-    /// To replace such a record completely, call <see cref="Delete"/> first.
+    /// It also fails if the call changes a property whose value contains unknown properties.
+    /// To replace a record completely, call <see cref="Delete"/> first.
     /// </remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>

@@ -35,6 +35,18 @@ internal static class Reflected
             .Where(field => !field.FieldType.IsAssignableTo(typeof(Delegate)) && !ignored.Contains(PlainName(field.Name)));
     }
 
+    /// <summary>Returns the property that has the comparer of a dictionary or a set; null for other collections.</summary>
+    public static PropertyInfo? ComparerPropertyOf(Type collection)
+        => Array.Find(collection.GetProperties(), property => property.Name is "Comparer" or "KeyComparer");
+
+    /// <summary>Returns whether a member of a derived class uses <c>new</c> to hide a public field or an automatic property.</summary>
+    public static bool Hides(MemberInfo member, FieldInfo field)
+    {
+        var isVisible = field.IsPublic || field.Name.EndsWith("k__BackingField", StringComparison.Ordinal);
+        var firstDeclaration = (member as PropertyInfo)?.GetMethod?.GetBaseDefinition() ?? member;
+        return isVisible && firstDeclaration.DeclaringType!.IsSubclassOf(field.DeclaringType!);
+    }
+
     /// <summary>Returns the name of a member without the affixes of private and compiler-generated fields.</summary>
     public static string PlainName(string name)
     {

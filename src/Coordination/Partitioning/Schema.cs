@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
 
 namespace AspireRedis.Coordination;
@@ -32,7 +33,8 @@ internal sealed class Schema
     public object Deserialize(ReadOnlyMemory<byte> json)
         => JsonSerializer.Deserialize(json.Span, Json) ?? throw new JsonException("The value is null.");
 
-    /// <summary>Reads the first value back before it is stored. Only this reveals a custom converter that cannot read.</summary>
+    /// <summary>Reads the first value back before it is stored.</summary>
+    /// <remarks>Only this reveals a custom converter that cannot read, or a constructor or setter that changes its value.</remarks>
     public void CheckFirstValue(object value)
     {
         if (_hasRestored)
@@ -40,13 +42,18 @@ internal sealed class Schema
             return;
         }
         var json = Serialize(value);
+        byte[] copy;
         try
         {
-            Deserialize(json);
+            copy = Serialize(Deserialize(json));
         }
         catch (Exception e)
         {
             throw Refusal(Json.Type.Name, e.Message);
+        }
+        if (JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
+        {
+            throw Refusal(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
         }
         _hasRestored = true;
     }
@@ -115,7 +122,7 @@ internal sealed class Schema
 
     private void CheckConverter(Type converter, Type type, string path)
     {
-        if (!Reflected.IsOfFramework(converter))
+        if (!Reflected.IsOfFramework(converter) && converter != typeof(ValidStringConverter))
         {
             // Each build of a custom converter may write other properties.
             _description.Append(converter.Module.ModuleVersionId);
@@ -149,18 +156,23 @@ internal sealed class Schema
     private void CheckFields(JsonTypeInfo info, string path)
     {
         var stored = info.Properties.Where(StoredJson.IsStored)
-            .Select(property => Reflected.PlainName(MemberNameOf(property)))
-            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+            .ToLookup(property => Reflected.PlainName(MemberNameOf(property)), StringComparer.OrdinalIgnoreCase);
         // The serializer knows how to restore the collections of the framework.
-        var lost = Reflected.WithBaseClasses(info.Type)
+        var fields = Reflected.WithBaseClasses(info.Type)
             .Where(type => info.Kind == JsonTypeInfoKind.Object || !Reflected.IsOfFramework(type))
-            .SelectMany(Reflected.StateOf)
-            .Select(field => Reflected.PlainName(field.Name))
-            .FirstOrDefault(name => !stored.Contains(name));
-        if (lost is not null)
+            .SelectMany(Reflected.StateOf);
+        foreach (var field in fields)
         {
-            throw Refusal($"{path}.{lost}", "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private setter "
-                + "or field, or [JsonIgnore] if it need not be stored.");
+            var name = Reflected.PlainName(field.Name);
+            if (!stored.Contains(name))
+            {
+                throw Refusal($"{path}.{name}", "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private "
+                    + "setter or field, or [JsonIgnore] if it need not be stored.");
+            }
+            if (stored[name].All(property => property.AttributeProvider is MemberInfo member && Reflected.Hides(member, field)))
+            {
+                throw Refusal($"{path}.{name}", $"It hides a member of {field.DeclaringType!.Name}. Rename it, or override that member.");
+            }
         }
     }
 }

@@ -16,6 +16,7 @@ internal static class StoredJson
             DefaultIgnoreCondition = JsonIgnoreCondition.Never,
             RespectRequiredConstructorParameters = true,
         };
+        strict.Converters.Add(new ValidStringConverter());
         strict.MakeReadOnly();
         return strict;
     }
@@ -43,6 +44,10 @@ internal static class StoredJson
 
     private static void ApplyRules(JsonTypeInfo info)
     {
+        if (info.Kind is JsonTypeInfoKind.Enumerable or JsonTypeInfoKind.Dictionary && !info.Type.IsArray)
+        {
+            info.OnSerializing += new CollectionCheck(info).Check;
+        }
         if (info.Kind != JsonTypeInfoKind.Object)
         {
             return;

@@ -114,6 +114,16 @@ internal sealed class EventType
         }
     }
 
+    /// <summary>Returns the payload that this code knows of a valid entry, as alternating field names and values.</summary>
+    public List<RedisValue> KnownPayloadOf(NameValueEntry[] fields)
+    {
+        var version = (int)StreamFields.Find(fields, StreamFields.RawSchemaVersion);
+        var encoding = version == Version ? _encoding : _earlier[version].Encoding;
+        List<RedisValue> known = [];
+        encoding.Encode(encoding.Decode(fields), known);
+        return known;
+    }
+
     /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
     /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
     private void AddFairnessKey(List<RedisValue> fields, object value)

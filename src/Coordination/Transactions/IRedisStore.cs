@@ -82,14 +82,16 @@ public interface IRedisStore
 
     /// <summary>Stores all records of a type in its current form, so that you can then remove its upcasts and defaults.</summary>
     /// <remarks>
-    /// The call also builds new indexes, removes those that this process does not declare, and folds each history again.
+    /// The call also builds new indexes, removes those named in <c>RemoveIndex</c>, and folds each history again.
     /// Each record has a transaction of its own, and keeps its time to live. Records that are up to date are only read, so a second
     /// call continues the work of an interrupted one. The Redis user needs <see cref="RedisAccessRules.ListsKeys"/>.
     /// <see cref="RedisCoordinationBuilder.AddRewrite"/> runs this method in the background.
     /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="DuplicateValueException">Two records have the same value in a new unique index.</exception>
-    /// <exception cref="InvalidOperationException">Other instances keep writing the records in another form.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// This process neither declares nor removes an existing index, or other instances keep writing the records in another form.
+    /// </exception>
     /// <exception cref="CoordinationException">Redis is unavailable, or rejected a commit.</exception>
     Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)
         where T : class;

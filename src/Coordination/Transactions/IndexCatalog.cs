@@ -15,30 +15,23 @@ internal sealed class IndexCatalog(RecordType type, StoredValue stored)
     /// <summary>Returns the key. It is among the type's locks, so that one command can check it together with a record's lock.</summary>
     public static string KeyOf(RecordType type, string tag) => $"lock:{type.Name}:{tag}:indexes";
 
-    /// <summary>Makes all writers keep exactly the indexes of this process. Returns the step to take after a complete rewrite.</summary>
-    public static async Task<Func<Task>> BeginBuildAsync(RedisStore store, RecordType type, CancellationToken cancellationToken)
+    /// <summary>Makes all writers keep exactly the indexes of this process. Returns the entries of each partition.</summary>
+    /// <exception cref="InvalidOperationException">This process neither declares nor removes an existing index.</exception>
+    public static async Task<string[][]> BeginBuildAsync(RedisStore store, RecordType type, CancellationToken cancellationToken)
     {
         await store.Storage.EnsureAsync(type.Layout, store: true, cancellationToken).ConfigureAwait(false);
-        var labels = type.Options.Indexes.Values.Select(index => index.Label).ToList();
-        var mark = Guid.NewGuid().ToString("N");
-        var begun = await ChangeAsync((_, entries) => labels.Select(
-            label => Array.Find(entries, entry => LabelIn(entry) == label) ?? $"{label}?{mark}")).ConfigureAwait(false);
-        // If another mark has appeared, some writers were allowed to ignore the index in the meantime.
-        return () => ChangeAsync((number, entries) => entries.Select(entry => begun[number].Contains(entry) ? LabelIn(entry) : entry));
 
-        Task<string[][]> ChangeAsync(Func<int, string[], IEnumerable<string>> change)
-            => Task.WhenAll(type.Layout.Tags.Select((tag, number) => ((IMarkStore)store).TransactAsync(work: null, async raw =>
-            {
-                var tx = (Transaction)raw;
-                var before = (await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false))._entries;
-                var after = change(number, before).ToArray();
-                if (!after.SequenceEqual(before))
-                {
-                    var text = string.Join(' ', after);
-                    tx.Write(KeyOf(type, tag), text == type.Layout.FirstIndexes ? null : Encoding.UTF8.GetBytes(text), timeToLive: null);
-                }
-                return after;
-            }, options: null, cancellationToken)));
+        var mark = Guid.NewGuid().ToString("N");
+        var changes = type.Layout.Tags.Select(tag => ChangeAsync(store, type, tag, catalog => catalog.Begin(mark), cancellationToken));
+        return await Task.WhenAll(changes).ConfigureAwait(false);
+    }
+
+    /// <summary>Marks the indexes as built after a complete rewrite.</summary>
+    public static Task FinishBuildAsync(RedisStore store, RecordType type, string[][] begun, CancellationToken cancellationToken)
+    {
+        var changes = type.Layout.Tags.Select(
+            (tag, number) => ChangeAsync(store, type, tag, catalog => catalog.Finish(begun[number]), cancellationToken));
+        return Task.WhenAll(changes);
     }
 
     public bool IsBuilt(RecordIndex index) => _entries.Contains(index.Label);
@@ -54,12 +47,69 @@ internal sealed class IndexCatalog(RecordType type, StoredValue stored)
 
     public void ThrowIfAnyIsUnknown()
     {
-        foreach (var label in _entries.Select(LabelIn).Except(type.Options.Indexes.Values.Select(index => index.Label)))
+        if (UnknownLabels().FirstOrDefault() is { } label)
         {
-            throw new InvalidOperationException($"Nothing was written, because this process does not declare the index '{label}' of "
-                + $"'{type.Name}'. Declare it, or remove it by calling IRedisStore.RewriteAsync in this process.");
+            throw UnknownIndex(label);
         }
     }
 
     private static string LabelIn(string entry) => entry.Split('?')[0];
+
+    private static Task<string[]> ChangeAsync(
+        RedisStore store,
+        RecordType type,
+        string tag,
+        Func<IndexCatalog, string[]> change,
+        CancellationToken cancellationToken)
+    {
+        IMarkStore raw = store;
+        return raw.TransactAsync(work: null, tx => WriteAsync((Transaction)tx), options: null, cancellationToken);
+
+        async Task<string[]> WriteAsync(Transaction tx)
+        {
+            var catalog = await tx.ReadCatalogAsync(type, tag).ConfigureAwait(false);
+            var entries = change(catalog);
+            if (!entries.SequenceEqual(catalog._entries))
+            {
+                var text = string.Join(' ', entries);
+                var value = text == type.Layout.FirstIndexes ? null : Encoding.UTF8.GetBytes(text);
+                tx.Write(KeyOf(type, tag), value, timeToLive: null);
+            }
+
+            return entries;
+        }
+    }
+
+    private string[] Begin(string mark)
+    {
+        foreach (var label in UnknownLabels())
+        {
+            if (!type.Options.RemovedIndexes.Contains(label.Split(':')[0]))
+            {
+                throw UnknownIndex(label);
+            }
+        }
+
+        List<string> entries = [];
+        foreach (var index in type.Options.Indexes.Values)
+        {
+            var existing = Array.Find(_entries, entry => LabelIn(entry) == index.Label);
+            entries.Add(existing ?? $"{index.Label}?{mark}");
+        }
+
+        return [.. entries];
+    }
+
+    // If another mark has appeared, some writers were allowed to ignore the index in the meantime.
+    private string[] Finish(string[] begun) => Array.ConvertAll(_entries, entry => begun.Contains(entry) ? LabelIn(entry) : entry);
+
+    private IEnumerable<string> UnknownLabels()
+    {
+        var declared = type.Options.Indexes.Values.Select(index => index.Label);
+        return _entries.Select(LabelIn).Except(declared);
+    }
+
+    private InvalidOperationException UnknownIndex(string label) => new(
+        $"Nothing was written, because this process does not declare the index '{label}' of '{type.Name}'. "
+        + "Declare it, or declare RemoveIndex and call IRedisStore.RewriteAsync.");
 }

@@ -8,8 +8,8 @@ public sealed partial class RecordBuilder<T>
     /// <param name="name">The name, of ASCII letters, digits and hyphens. Choose a new name if you change one of the functions.</param>
     /// <param name="value">Returns the value of a record, or null to leave it out. Values are compared exactly, including case.</param>
     /// <param name="orderBy">
-    /// Returns a number or a time, or null to leave the record out. The index keeps 15 digits, and times in milliseconds. Without this
-    /// function, records are ordered by id.
+    /// Returns a number or a time, or null to leave the record out. The index keeps 15 digits, and times in milliseconds. It refuses
+    /// integers from 2^53, such as ticks. Without this function, records are ordered by id.
     /// </param>
     /// <exception cref="ArgumentException">The name is invalid or already declared, or the type of the value is not supported.</exception>
     public RecordBuilder<T> Index<TValue>(string name, Func<T, TValue> value, Func<T, object?>? orderBy = null)
@@ -28,6 +28,17 @@ public sealed partial class RecordBuilder<T>
     /// <inheritdoc cref="Index"/>
     public RecordBuilder<T> UniquePerPartitionKey<TValue>(string name, Func<T, TValue> value)
         => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, null);
+
+    /// <summary>Allows <see cref="IRedisStore.RewriteAsync"/> to remove an index that earlier code has declared.</summary>
+    /// <remarks>Without this call, the rewrite throws, so that a rollback cannot remove a newer index. Delete the call afterwards.</remarks>
+    /// <param name="name">The name of the index.</param>
+    /// <exception cref="ArgumentException">The name is empty.</exception>
+    public RecordBuilder<T> RemoveIndex(string name)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        Options.RemovedIndexes.Add(name);
+        return this;
+    }
 
     /// <summary>Declares an event that can begin a record. The record then has a history, and changes only through its events.</summary>
     /// <remarks>See <see cref="IRedisTransaction.AppendAsync"/>.</remarks>
@@ -89,9 +100,11 @@ public sealed partial class RecordBuilder<T>
     }
 }
 
-internal sealed partial class RecordOptions
+internal sealed partial class RecordDeclaration
 {
     public SortedDictionary<string, RecordIndex> Indexes { get; } = new(StringComparer.Ordinal);
+
+    public HashSet<string> RemovedIndexes { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
     public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));

@@ -5,9 +5,9 @@ namespace AspireRedis.Coordination;
 public sealed partial class RecordBuilder<T>
     where T : class
 {
-    internal RecordBuilder(RecordOptions options) => Options = options;
+    internal RecordBuilder(RecordDeclaration options) => Options = options;
 
-    internal RecordOptions Options { get; }
+    internal RecordDeclaration Options { get; }
 
     /// <summary>Sets the name with which the Redis keys start. The default is the type's name in kebab case.</summary>
     /// <remarks>
@@ -38,12 +38,17 @@ public sealed partial class RecordBuilder<T>
     /// <typeparam name="TEarlier">A type with all properties that the earlier version has stored.</typeparam>
     /// <param name="version">The earlier version.</param>
     /// <param name="upcast">Converts the record. It must have no side effects. If it throws, the record is unreadable.</param>
+    /// <param name="keepsIndexes">
+    /// true to confirm that the conversion changes no value or order in an existing index. A type with indexes must pass true.
+    /// If the conversion affects an index, give that index a new name.
+    /// </param>
     /// <exception cref="ArgumentException">The version already has a conversion.</exception>
-    public RecordBuilder<T> Upcast<TEarlier>(int version, Func<TEarlier, T> upcast)
+    public RecordBuilder<T> Upcast<TEarlier>(int version, Func<TEarlier, T> upcast, bool keepsIndexes = false)
         where TEarlier : class
     {
         ArgumentNullException.ThrowIfNull(upcast);
-        if (!Options.Upcasts.TryAdd(version, (typeof(TEarlier), earlier => upcast((TEarlier)earlier))))
+        var conversion = new RecordUpcast(typeof(TEarlier), earlier => upcast((TEarlier)earlier), keepsIndexes);
+        if (!Options.Upcasts.TryAdd(version, conversion))
         {
             throw new ArgumentException($"Version {version} of {typeof(T)} already has a conversion.", nameof(version));
         }
@@ -51,8 +56,11 @@ public sealed partial class RecordBuilder<T>
     }
 }
 
+/// <summary>The conversion from an earlier version of a record type.</summary>
+internal sealed record RecordUpcast(Type Type, Func<object, object> Convert, bool KeepsIndexes);
+
 /// <summary>The settings of a record type.</summary>
-internal sealed partial class RecordOptions
+internal sealed partial class RecordDeclaration
 {
     public string? Name { get; set; }
 
@@ -60,7 +68,7 @@ internal sealed partial class RecordOptions
 
     public int Version { get; set; } = 1;
 
-    public Dictionary<int, (Type Type, Func<object, object> Upcast)> Upcasts { get; } = [];
+    public Dictionary<int, RecordUpcast> Upcasts { get; } = [];
 
     /// <summary>Gets or sets a description of what the library keeps beside each record, such as indexes.</summary>
     public string Upkeep { get; set; } = "";

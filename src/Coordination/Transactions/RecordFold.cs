@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
@@ -15,6 +16,8 @@ public sealed record HistoryEntry(long Version, object Event, string EventId, Da
 /// <remarks>A history is a hash with a field for each version. Its value has the fields of the published entry, as a JSON object.</remarks>
 internal sealed class RecordFold
 {
+    private const int EventsPerRead = 100;
+
     public Dictionary<Type, Func<object?, object, object>> Starts { get; } = [];
 
     public Dictionary<Type, Func<object?, object, object>> Steps { get; } = [];
@@ -35,8 +38,8 @@ internal sealed class RecordFold
     public static string AddressOf(RecordType type, string id, long version)
         => new HashField(KeyOf(type, id), version.ToString(CultureInfo.InvariantCulture)).Address;
 
-    public static byte[] Encode(RedisValue[] fields) => JsonSerializer.SerializeToUtf8Bytes(
-        fields.Chunk(2).ToDictionary(pair => pair[0].ToString(), pair => pair[1].ToString()), HeadersJson.Default.Headers);
+    public static byte[] Encode(RedisValue[] fields)
+        => JsonSerializer.SerializeToUtf8Bytes(ToTexts(fields), HeadersJson.Default.Headers);
 
     /// <exception cref="InvalidOperationException">No function is declared for the event.</exception>
     public object Apply(object? state, object happened)
@@ -54,28 +57,106 @@ internal sealed class RecordFold
             : $"The record already exists, and its type declares no Fold for {happened.GetType()}.");
     }
 
-    /// <summary>Reads the first <paramref name="count"/> events of a record.</summary>
+    /// <summary>Returns the fold of the first <paramref name="count"/> events of a record; null if the count is 0.</summary>
+    /// <exception cref="InvalidDataException">An event is missing, or this code cannot read all of it.</exception>
+    public async Task<object?> FoldAsync(RecordType type, string id, long count, EventTypes events, Func<string, Task<StoredValue>> readAsync)
+    {
+        object? state = null;
+        await foreach (var entry in ReadAsync(type, id, count, events, readAsync, isStrict: true).ConfigureAwait(false))
+        {
+            state = Apply(state, entry.Event);
+        }
+
+        return state;
+    }
+
+    /// <summary>Reads the first events of a record. A strict read refuses an event that has unknown properties.</summary>
     /// <exception cref="InvalidDataException">An event is missing or cannot be read.</exception>
     public async IAsyncEnumerable<HistoryEntry> ReadAsync(
-        RecordType type, string id, long count, EventTypes events, Func<string, Task<StoredValue>> readAsync)
+        RecordType type,
+        string id,
+        long count,
+        EventTypes events,
+        Func<string, Task<StoredValue>> readAsync,
+        bool isStrict)
     {
-        var known = Starts.Keys.Concat(Steps.Keys).Select(events.Of).Distinct().ToDictionary(declared => declared.Name);
+        var declared = Starts.Keys.Concat(Steps.Keys).Select(events.Of);
+        var eventTypes = declared.Distinct().ToDictionary(eventType => eventType.Name);
+
         long version = 0;
         while (version < count)
         {
-            var reads = Enumerable.Range(1, (int)Math.Min(100, count - version)).Select(i => readAsync(AddressOf(type, id, version + i)));
+            var size = (int)Math.Min(EventsPerRead, count - version);
+            var reads = Enumerable.Range(1, size).Select(offset => readAsync(AddressOf(type, id, version + offset)));
             foreach (var stored in await Task.WhenAll(reads).ConfigureAwait(false))
             {
                 version++;
-                var texts = stored.Value is { } json ? JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers) : null;
-                if (texts is null || !known.TryGetValue(texts[StreamFields.EventType], out var eventType))
-                {
-                    throw new InvalidDataException($"Event {version} of '{type.KeyOf(id)}' was deleted, or its type has no fold here.");
-                }
-                NameValueEntry[] fields = [.. texts.Select(text => new NameValueEntry(text.Key, text.Value))];
-                yield return new HistoryEntry(
-                    version, eventType.Decode(fields), texts[StreamFields.EventId], StreamFields.OccurredAtOf(entryId: "", fields));
+                yield return Decode(version, stored);
+            }
+        }
+
+        HistoryEntry Decode(long number, StoredValue stored)
+        {
+            try
+            {
+                return DecodeEntry(number, stored, eventTypes, isStrict);
+            }
+            catch (Exception e) when (e is StreamDecodeException or JsonException)
+            {
+                throw new InvalidDataException($"Event {number} of '{type.KeyOf(id)}' cannot be read. {e.Message}", e);
             }
         }
     }
+
+    private static HistoryEntry DecodeEntry(long version, StoredValue stored, Dictionary<string, EventType> eventTypes, bool isStrict)
+    {
+        var json = stored.Value ?? throw new JsonException("It was deleted.");
+        var texts = JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers)!;
+        if (!eventTypes.TryGetValue(texts[StreamFields.EventType], out var eventType))
+        {
+            throw new JsonException("This code has no fold for its type.");
+        }
+
+        NameValueEntry[] fields = [.. texts.Select(text => new NameValueEntry(text.Key, text.Value))];
+        var happened = eventType.Decode(fields);
+        if (isStrict)
+        {
+            ThrowIfPartlyUnknown(fields, ToTexts(eventType.KnownPayloadOf(fields)));
+        }
+
+        var occurredAt = StreamFields.OccurredAtOf(entryId: "", fields);
+        return new HistoryEntry(version, happened, texts[StreamFields.EventId], occurredAt);
+    }
+
+    // Otherwise, older code would compute another state than the code that has appended the event.
+    private static void ThrowIfPartlyUnknown(NameValueEntry[] fields, Dictionary<string, string> known)
+    {
+        foreach (var field in fields)
+        {
+            var name = field.Name.ToString();
+            if (StreamFields.IsMetadata(name) && field.Name != StreamFields.RawJson)
+            {
+                continue;
+            }
+
+            if (!known.TryGetValue(name, out var text) || !IsPreserved(field.Value.ToString(), text))
+            {
+                throw new JsonException($"This code does not know all of its field '{name}'. Upgrade this instance, or add an Upcast.");
+            }
+        }
+    }
+
+    private static bool IsPreserved(string stored, string copy)
+    {
+        if (stored == copy)
+        {
+            return true;
+        }
+
+        // In an object or a list, a new property may have got its default.
+        return stored is ['{' or '[', ..] && JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is null;
+    }
+
+    private static Dictionary<string, string> ToTexts(IEnumerable<RedisValue> fields)
+        => fields.Chunk(2).ToDictionary(pair => pair[0].ToString(), pair => pair[1].ToString());
 }

@@ -10,6 +10,9 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed record RecordIndex(string Name)
 {
+    // From here on, two integers can have the same score.
+    private const double FirstInexactInteger = 1L << 53;
+
     /// <summary>Gets the type of the values; null if the index has only one list.</summary>
     public Type? ValueType { get; init; }
 
@@ -25,7 +28,12 @@ internal sealed record RecordIndex(string Name)
     public string Label => Name + string.Concat(new[] { ValueOf is not null, OrderOf is not null, IsUnique, IsPerPartitionKey }
         .Zip([":value", ":ordered", ":unique", ":per-key"]).Where(kind => kind.First).Select(kind => kind.Second));
 
+    private string Prefix => IsUnique ? $"={Name}" : Name;
+
     public static bool IsUniqueList(string list) => list[0] == '=';
+
+    /// <summary>Returns whether a list contains the records that have one value of this index.</summary>
+    public bool HasList(string list) => list.StartsWith($"{Prefix}/", StringComparison.Ordinal);
 
     /// <summary>Returns the name of the list for a value.</summary>
     /// <exception cref="ArgumentException">The value has another type than the declaration.</exception>
@@ -35,7 +43,7 @@ internal sealed record RecordIndex(string Name)
         {
             throw new ArgumentException($"The value for the index '{Name}' must be {ValueType?.Name ?? "null"}.", nameof(value));
         }
-        var list = IsUnique ? $"={Name}" : Name;
+        var list = Prefix;
         if (IsPerPartitionKey)
         {
             list += $"/{Uri.EscapeDataString(Partitions.KeyIn(id!))}";
@@ -69,6 +77,10 @@ internal sealed record RecordIndex(string Name)
         if (!double.IsFinite(score))
         {
             throw new InvalidOperationException($"The index '{Name}' must be ordered by a finite number or a time, not by '{order}'.");
+        }
+        if (order is long or ulong or decimal && Math.Abs(score) >= FirstInexactInteger)
+        {
+            throw new InvalidOperationException($"The index '{Name}' cannot order {order} exactly. Use a time, or a number below 2^53.");
         }
         return new Placement(this, ListOf(value, id, json), score);
     }

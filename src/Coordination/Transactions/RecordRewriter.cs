@@ -22,7 +22,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
     public async Task<RewriteResult> RunAsync(CancellationToken cancellationToken)
     {
         UnitOfWork.Suppress();
-        var finishBuildAsync = await IndexCatalog.BeginBuildAsync(store, _type, cancellationToken).ConfigureAwait(false);
+        var begun = await IndexCatalog.BeginBuildAsync(store, _type, cancellationToken).ConfigureAwait(false);
         // A scan can miss keys during a failover or while slots move, so the last pass must find nothing to do.
         for (var pass = 0; pass < MaxPasses; pass++)
         {
@@ -40,7 +40,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
             // A new index would lack the unreadable records.
             if (_unreadable.Count == 0)
             {
-                await finishBuildAsync().ConfigureAwait(false);
+                await IndexCatalog.FinishBuildAsync(store, _type, begun, cancellationToken).ConfigureAwait(false);
             }
             return new RewriteResult(_rewritten, [.. _unreadable]);
         }

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
@@ -17,7 +18,7 @@ internal sealed class RecordType
     private readonly string _shapeWithUnknown;
 
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or an option is invalid.</exception>
-    public RecordType(Type type, RecordOptions options, JsonSerializerOptions json)
+    public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
     {
         if (options.Upcasts.Keys.Any(earlier => earlier >= options.Version))
         {
@@ -32,6 +33,12 @@ internal sealed class RecordType
         {
             throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
         }
+        if (options.Indexes.Count > 0 && options.Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has indexes, which still contain the values from before its Upcast. Give a new name "
+                + "to each index whose value or order the upcast changes. Then confirm this with 'keepsIndexes: true'.");
+        }
         Options = options;
         Name = TypeName.Of(type, options.Name);
         Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null, options.IndexLabels);
@@ -43,7 +50,7 @@ internal sealed class RecordType
 
     public string Name { get; }
 
-    public RecordOptions Options { get; }
+    public RecordDeclaration Options { get; }
 
     public PartitionLayout Layout { get; }
 
@@ -56,8 +63,20 @@ internal sealed class RecordType
     public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Returns the name of the lock in which callers wait for a record.</summary>
-    /// <remarks>The suffix keeps an id such as <c>a:queue</c> apart from the queue of another record's lock.</remarks>
-    public static string LockOf(string key) => $"lock:{key}:record";
+    /// <remarks>It contains a hash of the id, because an id can be personal data, and a lock's fence outlives the record.</remarks>
+    public static string LockOf(string key)
+    {
+        // The permissions of a job name its id. The suffix keeps an id such as 'a:queue' apart from another lock's queue.
+        if (key.StartsWith("recurring-job-", StringComparison.Ordinal))
+        {
+            return $"lock:{key}:record";
+        }
+
+        var idStart = key.IndexOf("}:", StringComparison.Ordinal) + 2;
+        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
+        SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan(idStart)), hash);
+        return $"lock:{key.AsSpan(0, idStart)}{Convert.ToHexStringLower(hash[..12])}:record";
+    }
 
     /// <summary>Returns the name of the type in a record's key.</summary>
     public static string NameIn(string key) => key[..key.IndexOf(":{", StringComparison.Ordinal)];
@@ -120,12 +139,12 @@ internal sealed class RecordType
     /// <summary>Returns whether this version of the type has written a record.</summary>
     public bool IsCurrent(StoredRecord stored) => stored.Shape == Shape || stored.Shape == _shapeWithUnknown;
 
-    /// <summary>Returns the record in the value of a key; null if the key does not exist.</summary>
+    /// <summary>Returns the value of a record; null if the key does not exist.</summary>
     /// <exception cref="InvalidDataException">The value is not a readable <typeparamref name="T"/>.</exception>
-    public T? Deserialize<T>(string key, ReadOnlyMemory<byte>? value)
+    public T? Read<T>(string key, StoredRecord? stored)
         where T : class
     {
-        if (StoredRecord.Parse(key, value) is not { } stored)
+        if (stored is null)
         {
             return null;
         }
@@ -138,12 +157,31 @@ internal sealed class RecordType
     {
         try
         {
-            return stored.Version == Options.Version ? ReadOwnVersion(stored) : Upcast(stored);
+            return stored.Version == Options.Version ? ReadOwnVersion(stored) : Upcast(key, stored);
         }
         catch (Exception e)
         {
             // Constructors, converters and upcasts can throw any exception.
             throw new InvalidDataException($"The record '{key}' cannot be read as a {Schema.Json.Type}. {e.Message}", e);
+        }
+    }
+
+    /// <summary>Returns whether a record has properties that this code does not know.</summary>
+    public bool HasUnknownProperties(StoredRecord stored)
+    {
+        if (stored.Shape == Shape || stored.Version != Options.Version)
+        {
+            return false;
+        }
+
+        try
+        {
+            return JsonComparison.FindLoss(Parse(stored.Json), ToNode(Schema.Deserialize(stored.Json))) is not null;
+        }
+        catch (Exception e) when (e is JsonException or ArgumentException)
+        {
+            // The record is unreadable. If it has a history, folding it again repairs it.
+            return false;
         }
     }
 
@@ -166,30 +204,63 @@ internal sealed class RecordType
     private static string HashOf(string text)
         => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)))[..StoredRecord.ShapeLength];
 
-    private static JsonNode? Parse(ReadOnlyMemory<byte> json) => JsonNode.Parse(json.Span);
+    private static JsonNode Parse(ReadOnlyMemory<byte> json) => JsonNode.Parse(json.Span)!;
+
+    private JsonNode ToNode(object value) => Parse(Schema.Serialize(value));
 
     private object ReadOwnVersion(StoredRecord stored)
     {
         var value = Schema.Deserialize(stored.Json);
-        if (!IsCurrent(stored))
+        if (IsCurrent(stored))
         {
-            // This throws if a default stands in for a renamed property.
-            var known = Schema.Serialize(value);
-            UnknownProperties.Copy(Parse(stored.Json), Parse(known), Parse(known));
+            return value;
         }
+
+        var json = Parse(stored.Json);
+        var known = ToNode(value);
+        if (JsonComparison.FindChange(json, known) is { } change)
+        {
+            throw new JsonException($"{change} Add a Version and an Upcast.");
+        }
+
+        // A default is not the fold of the events.
+        if (Options.Fold is not null && JsonComparison.FindLoss(known, json) is not null)
+        {
+            throw new JsonException("It was folded without a new property. Run the rewrite, or add a Version and an Upcast.");
+        }
+
         return value;
     }
 
-    private object Upcast(StoredRecord stored)
+    private object Upcast(string key, StoredRecord stored)
     {
         if (!_earlier.TryGetValue(stored.Version, out var schema))
         {
             var remedy = stored.Version > Options.Version ? "Upgrade this instance." : "Add an Upcast.";
             throw new JsonException($"It has version {stored.Version}, but this code has version {Options.Version}. {remedy}");
         }
+
         var old = schema.Deserialize(stored.Json);
-        UnknownProperties.Copy(Parse(stored.Json), Parse(schema.Serialize(old)), target: null);
-        return Options.Upcasts[stored.Version].Upcast(old) ?? throw new JsonException("The Upcast returned null.");
+        if (JsonComparison.FindLoss(Parse(stored.Json), Parse(schema.Serialize(old))) is { } loss)
+        {
+            throw new JsonException($"{loss} The class of the Upcast must match version {stored.Version}.");
+        }
+
+        var value = Options.Upcasts[stored.Version].Convert(old) ?? throw new JsonException("The Upcast returned null.");
+        ThrowIfIndexedValueChanged(key, stored, value);
+        return value;
+    }
+
+    private void ThrowIfIndexedValueChanged(string key, StoredRecord stored, object upcast)
+    {
+        foreach (var index in Options.Indexes.Values)
+        {
+            var list = Array.Find(Memberships.Of(stored).Lists, index.HasList);
+            if (list is not null && list != index.Place(upcast, IdIn(key)!, Schema.Json.Options)?.List)
+            {
+                throw new JsonException($"The Upcast changes its value in the index '{index.Name}'. Give the index a new name.");
+            }
+        }
     }
 
     private StoredRecord KeepUnknown(string key, StoredRecord earlier, StoredRecord record)
@@ -199,18 +270,27 @@ internal sealed class RecordType
         {
             return record;
         }
+
+        var stored = Parse(earlier.Json);
+        var known = ToNode(value);
+        if (JsonComparison.FindLoss(stored, known) is not { } loss)
+        {
+            return record;
+        }
+
+        if (Options.Fold is not null)
+        {
+            throw new InvalidDataException($"The record '{key}' was not changed. {loss} Only code that folds it can append.");
+        }
+
         try
         {
-            var target = Parse(record.Json);
-            if (!UnknownProperties.Copy(Parse(earlier.Json), Parse(Schema.Serialize(value)), target))
-            {
-                return record;
-            }
-            return record with { Shape = _shapeWithUnknown, Json = Encoding.UTF8.GetBytes(target!.ToJsonString()) };
+            var json = UnknownProperties.Keep(stored, known, Parse(record.Json)).ToJsonString();
+            return record with { Shape = _shapeWithUnknown, Json = Encoding.UTF8.GetBytes(json) };
         }
         catch (JsonException e)
         {
-            throw new InvalidDataException($"The record '{key}' was not changed. {e.Message} Use code that knows it, or an Upcast.", e);
+            throw new InvalidDataException($"The record '{key}' was not changed. {e.Message} Upgrade this instance.", e);
         }
     }
 }
@@ -220,10 +300,10 @@ internal sealed class RecordTypes
 {
     private readonly ConcurrentDictionary<Type, RecordType> _types = new();
     private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
-    private readonly IReadOnlyDictionary<Type, RecordOptions> _configured;
+    private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
 
     /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
-    public RecordTypes(IReadOnlyDictionary<Type, RecordOptions> configured, JsonSerializerOptions json)
+    public RecordTypes(IReadOnlyDictionary<Type, RecordDeclaration> configured, JsonSerializerOptions json)
     {
         _configured = configured;
         Json = StoredJson.From(json);
@@ -254,7 +334,7 @@ internal sealed class RecordTypes
         {
             return Of(root);
         }
-        var created = new RecordType(type, _configured.GetValueOrDefault(type) ?? new RecordOptions(), Json);
+        var created = new RecordType(type, _configured.GetValueOrDefault(type) ?? new RecordDeclaration(), Json);
         var owner = _names.GetOrAdd(created.Name, type);
         return owner == type ? created : throw TypeName.Clash(created.Name, owner, type);
     }

@@ -74,11 +74,10 @@ internal sealed partial class RedisStore
         string id, [EnumeratorCancellation] CancellationToken cancellationToken = default)
         where T : class
     {
-        ThrowIfInsideFunction();
+        var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
         var type = records.Of<T>();
-        var options = new TransactionOptions { Durability = Durability.Memory };
-        var version = await TransactAsync(tx => tx.GetVersionAsync<T>(id), options, cancellationToken).ConfigureAwait(false);
-        var history = RecordFold.Of(type).ReadAsync(type, id, version, events, key => storage.ReadAsync(key, cancellationToken));
+        var fold = RecordFold.Of(type);
+        var history = fold.ReadAsync(type, id, count, events, key => storage.ReadAsync(key, cancellationToken), isStrict: false);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
@@ -89,17 +88,22 @@ internal sealed partial class RedisStore
         where T : class
     {
         ArgumentOutOfRangeException.ThrowIfNegative(version);
-        var fold = RecordFold.Of(records.Of<T>());
-        object? state = null;
-        await foreach (var entry in ReadHistoryAsync<T>(id, cancellationToken).ConfigureAwait(false))
+        if (version > await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false))
         {
-            state = fold.Apply(state, entry.Event);
-            if (entry.Version == version)
-            {
-                return (T)state;
-            }
+            return null;
         }
-        return null;
+
+        var type = records.Of<T>();
+        var folding = RecordFold.Of(type).FoldAsync(type, id, version, events, key => storage.ReadAsync(key, cancellationToken));
+        return (T?)await folding.ConfigureAwait(false);
+    }
+
+    private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
+        where T : class
+    {
+        ThrowIfInsideFunction();
+        var options = new TransactionOptions { Durability = Durability.Memory };
+        return TransactAsync(tx => tx.GetVersionAsync<T>(id), options, cancellationToken);
     }
 
     private static void ThrowIfInsideFunction()

@@ -82,7 +82,7 @@ internal sealed partial class RedisStore(
         var key = type.KeyOf(id);
         var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
         await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
-        return type.Deserialize<T>(key, stored.Value);
+        return type.Read<T>(key, StoredRecord.Parse(key, stored.Value));
     }
 
     public Task<RewriteResult> RewriteAsync<T>(CancellationToken cancellationToken = default)

@@ -62,11 +62,14 @@ internal sealed partial class Transaction
         {
             throw new InvalidDataException($"The record '{key}' has the newer version {earlier.Version}. Upgrade this instance.");
         }
+        if (type.HasUnknownProperties(earlier))
+        {
+            throw new InvalidDataException($"The record '{key}' has unknown properties. Upgrade this instance, or increase the Version.");
+        }
         // Events never change, so the commit needs to check only the record.
         var fold = RecordFold.Of(type);
         var version = Memberships.Of(earlier).Version;
-        var state = await fold.ReadAsync(type, id, version, store.Events, cache.GetAsync)
-            .AggregateAsync((object?)null, (before, entry) => fold.Apply(before, entry.Event)).ConfigureAwait(false);
+        var state = await fold.FoldAsync(type, id, version, store.Events, cache.GetAsync).ConfigureAwait(false);
         var json = type.Serialize(state!);
         if (earlier.Shape == type.Shape && earlier.Json.Span.SequenceEqual(json))
         {

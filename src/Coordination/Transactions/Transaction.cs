@@ -17,6 +17,9 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     private List<Activity>? _spans;
     private string? _firstKey;
 
+    // The keys of the records that the function has read without their unknown properties.
+    private HashSet<string>? _partlyRead;
+
     public Commit Commit => commit;
 
     public string? Partition { get; private set; }
@@ -46,7 +49,17 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
         var value = await ReadAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
-        return type.Deserialize<T>(key, value);
+        var stored = StoredRecord.Parse(key, value);
+        var record = type.Read<T>(key, stored);
+        if (stored is not null && type.HasUnknownProperties(stored))
+        {
+            lock (_lock)
+            {
+                _partlyRead ??= [];
+                _partlyRead.Add(key);
+            }
+        }
+        return record;
     }
 
     public void Set<T>(string id, T value, TimeSpan? timeToLive = null)
@@ -197,6 +210,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
         foreach (var (key, write) in writes)
         {
+            ThrowIfMoved(key, write, writes);
             if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && cache.Find(key) is null)
             {
                 // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
@@ -323,6 +337,25 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             RecordWrites[key] = write;
             commit.Records.Add(key);
             Layouts.Add(write.Type.Layout);
+        }
+    }
+
+    /// <summary>Refuses to delete a record with unknown properties if the function may have copied it to another id.</summary>
+    private void ThrowIfMoved(string key, RecordWrite write, KeyValuePair<string, RecordWrite>[] writes)
+    {
+        if (write.Json is not null || _partlyRead?.Contains(key) != true)
+        {
+            return;
+        }
+
+        foreach (var other in writes)
+        {
+            if (other.Value.Type == write.Type && other.Value.Json is not null)
+            {
+                throw new InvalidDataException(
+                    $"Nothing was written. The transaction may move '{key}' to '{other.Key}', which would lose properties "
+                    + "that this code does not know. Upgrade this instance.");
+            }
         }
     }
 

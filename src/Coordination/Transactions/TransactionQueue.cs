@@ -30,11 +30,22 @@ internal sealed class TransactionQueue(IStorage storage)
     /// <summary>Returns the latest value of a record, committed or not, if this process holds its lock; otherwise, null.</summary>
     public Task<StoredValue>? Peek(string key)
     {
+        lock (_lock)
+        {
+            if (_lines.Count == 0)
+            {
+                return null;
+            }
+        }
+
+        // Hashing the id must not delay other callers.
+        var name = RecordType.LockOf(key);
         LockRound? round;
         lock (_lock)
         {
-            round = _lines.Count == 0 ? null : _lines.GetValueOrDefault(RecordType.LockOf(key))?.Round;
+            round = _lines.GetValueOrDefault(name)?.Round;
         }
+
         return round?.Peek(key);
     }
 

@@ -1,0 +1,69 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Refuses a collection whose class or comparer JSON would lose. Safe for concurrent use.</summary>
+/// <param name="declared">The declared type of the collection.</param>
+internal sealed class CollectionCheck(JsonTypeInfo declared)
+{
+    // The classes that were accepted, each with the property that returns its comparer.
+    private readonly ConcurrentDictionary<Type, PropertyInfo?> _accepted = new();
+    private object? _restored;
+
+    /// <exception cref="InvalidOperationException">The collection would not come back as it is.</exception>
+    public void Check(object collection)
+    {
+        var type = collection.GetType();
+        if (!_accepted.TryGetValue(type, out var property))
+        {
+            ThrowIfDerived(type);
+            property = Reflected.ComparerPropertyOf(type);
+            _accepted[type] = property;
+        }
+
+        if (property is not null && !IsRestored(property.GetValue(collection)))
+        {
+            throw new InvalidOperationException(
+                $"A {type} would be restored without its comparer. Use the default comparer and normalize the keys, "
+                + "or declare a derived class whose constructor sets the comparer.");
+        }
+    }
+
+    private void ThrowIfDerived(Type type)
+    {
+        // The compiler generates the classes of collection expressions and iterators.
+        var isGenerated = type.Name.StartsWith('<');
+        if (type != declared.Type && !type.IsArray && !isGenerated && !Reflected.IsOfFramework(type))
+        {
+            throw new InvalidOperationException(
+                $"A {type} would be restored as a {declared.Type}. Copy its items into a plain collection.");
+        }
+    }
+
+    private bool IsRestored(object? comparer)
+    {
+        var empty = declared.Kind == JsonTypeInfoKind.Enumerable ? "[]" : "{}";
+        _restored ??= JsonSerializer.Deserialize(empty, declared)!;
+        if (!_accepted.TryGetValue(_restored.GetType(), out var property))
+        {
+            property = Reflected.ComparerPropertyOf(_restored.GetType());
+        }
+
+        // A set in a property such as IEnumerable<T> is only a sequence of items.
+        if (property is null)
+        {
+            return true;
+        }
+
+        var restored = property.GetValue(_restored);
+        if (ReferenceEquals(restored, EqualityComparer<string>.Default) && ReferenceEquals(comparer, StringComparer.Ordinal))
+        {
+            return true;
+        }
+
+        return Equals(comparer, restored);
+    }
+}

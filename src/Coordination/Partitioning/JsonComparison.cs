@@ -1,0 +1,94 @@
+using System.Text.Json.Nodes;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>Compares stored JSON with its copy, which is the same JSON after this process has read it and written it again.</summary>
+internal static class JsonComparison
+{
+    /// <summary>Describes the first part that the copy has changed or lacks; returns null if there is none.</summary>
+    public static string? FindLoss(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: false);
+
+    /// <summary>Does the same as <see cref="FindLoss"/>, but ignores the properties that this process does not know.</summary>
+    public static string? FindChange(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: true);
+
+    private static string? Compare(JsonNode? stored, JsonNode? copy, bool ignoresUnknown)
+    {
+        if (stored is JsonObject properties && copy is JsonObject copiedProperties)
+        {
+            return CompareProperties(properties, copiedProperties, ignoresUnknown);
+        }
+
+        if (stored is JsonArray items && copy is JsonArray copiedItems)
+        {
+            return CompareItems(items, copiedItems, ignoresUnknown);
+        }
+
+        if (JsonNode.DeepEquals(stored, copy))
+        {
+            return null;
+        }
+
+        return $"This code changes the value of {(stored ?? copy)!.GetPath()} when it reads it.";
+    }
+
+    private static string? CompareProperties(JsonObject stored, JsonObject copy, bool ignoresUnknown)
+    {
+        foreach (var (name, value) in stored)
+        {
+            if (copy.TryGetPropertyValue(name, out var copiedValue))
+            {
+                if (Compare(value, copiedValue, ignoresUnknown) is { } difference)
+                {
+                    return difference;
+                }
+
+                continue;
+            }
+
+            var missing = copy.FirstOrDefault(property => !stored.ContainsKey(property.Key)).Key;
+            if (missing is not null)
+            {
+                return $"It has the unknown property '{name}' and lacks '{missing}', so one may have been renamed.";
+            }
+
+            if (!ignoresUnknown)
+            {
+                return $"This code does not know the property {stored.GetPath()}.{name}.";
+            }
+        }
+
+        return null;
+    }
+
+    // A set can return its items in another order than it has read them.
+    private static string? CompareItems(JsonArray stored, JsonArray copy, bool ignoresUnknown)
+    {
+        if (stored.Count != copy.Count)
+        {
+            return $"This code reads {copy.Count} items from {stored.GetPath()}, which has {stored.Count}.";
+        }
+
+        var unmatched = new LinkedList<JsonNode?>(copy);
+        foreach (var item in stored)
+        {
+            var match = unmatched.First;
+            while (match is not null && !IsMatch(item, match.Value, ignoresUnknown))
+            {
+                match = match.Next;
+            }
+
+            if (match is null)
+            {
+                return Compare(item, unmatched.First!.Value, ignoresUnknown);
+            }
+
+            unmatched.Remove(match);
+        }
+
+        return null;
+    }
+
+    // Describing each difference would be slow for a large set of plain values.
+    private static bool IsMatch(JsonNode? stored, JsonNode? copy, bool ignoresUnknown)
+        => stored is JsonValue ? JsonNode.DeepEquals(stored, copy) : Compare(stored, copy, ignoresUnknown) is null;
+}
