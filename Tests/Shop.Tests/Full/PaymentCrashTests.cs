@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using AspireRedis.Coordination;
 using AspireRedis.Harness;
 using AspireRedis.Orders;
@@ -25,7 +27,8 @@ public sealed class PaymentCrashTests(ManualShopFixture fixture)
         await _shop.OrdersInstance.StopAsync();
         await using var doomed = await _shop.StartProcessAsync(ShopSystem.OrdersApi);
         // A handler cannot change a locked order. The second one requests its refund, and then has to wait as well.
-        var locks = Array.ConvertAll(orderIds, id => new StackExchange.Redis.RedisKey($"lock:order:{{orders:0}}:{id}:record"));
+        var hashes = Array.ConvertAll(orderIds, id => Convert.ToHexStringLower(SHA256.HashData(Encoding.Unicode.GetBytes(id)))[..24]);
+        var locks = Array.ConvertAll(hashes, hash => new StackExchange.Redis.RedisKey($"lock:order:{{orders:0}}:{hash}:record"));
         foreach (var (orderId, key) in orderIds.Zip(locks))
         {
             await _shop.Database.StringSetAsync(key, "a test", TimeSpan.FromMinutes(5));

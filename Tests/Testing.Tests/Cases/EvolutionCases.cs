@@ -53,6 +53,50 @@ public abstract class EvolutionCases : TestHosts
             startsOld => WriteInTurnsAsync(new Random(random.Next()), upgrade, startsOld, oldStore, newStore))));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task Unknown_nested_property_stays_with_its_value_or_nothing_is_written(int seed)
+    {
+        var random = new Random(seed);
+        var old = await StoreAsync(redis => redis.Record<Person<Address>>(record => record.Name("person")));
+        var current = await StoreAsync(redis => redis.Record<Person<AddressWithZip>>(record => record.Name("person")));
+        for (var step = 0; step < 100; step++)
+        {
+            // Few cities make addresses that old code cannot tell apart.
+            var addresses = Enumerable.Range(0, 5).Select(i => new AddressWithZip($"city{random.Next(3)}", $"zip{i}")).ToArray();
+            var before = new Person<AddressWithZip>(
+                Age: 1, addresses[0], [addresses[1], addresses[2]], new() { ["a"] = addresses[3], ["b"] = addresses[4] });
+            await current.WriteAsync(tx => tx.Set("ann", before));
+            var edit = random.Next(8);
+
+            var failure = await Record.ExceptionAsync(() => old.TransactAsync(async tx =>
+            {
+                var person = await tx.GetAsync<Person<Address>>("ann");
+                tx.Set("ann", Edit(person!, edit) with { Age = 2 });
+            }));
+
+            var known = ToJson(before).Deserialize<Person<Address>>()!;
+            var isUnchanged = JsonNode.DeepEquals(ToJson(known), ToJson(Edit(known, edit)));
+            Assert.Equal(isUnchanged ? null : typeof(InvalidDataException), failure?.GetType());
+            var expected = before with { Age = isUnchanged ? 2 : 1 };
+            var actual = await current.GetAsync<Person<AddressWithZip>>("ann");
+            Assert.Equal(JsonSerializer.Serialize(expected), JsonSerializer.Serialize(actual));
+        }
+    }
+
+    private static Person<Address> Edit(Person<Address> person, int edit) => edit switch
+    {
+        0 => person with { Home = new Address("Paris") },
+        1 => person with { Home = null },
+        2 => person with { Earlier = [person.Earlier[1], person.Earlier[0]] },
+        3 => person with { Earlier = [new Address("city0"), .. person.Earlier] },
+        4 => person with { Earlier = [person.Earlier[1]] },
+        5 => person with { Named = new() { ["a"] = person.Named["b"], ["b"] = person.Named["a"] } },
+        6 => person with { Named = new() { ["a"] = person.Named["a"] } },
+        _ => person,
+    };
+
     private static GeneratedField NewField(Random random, int id)
         => new(id, $"field{id}", s_types[random.Next(s_types.Length)], HasDefault: random.Next(2) == 0);
 
@@ -177,6 +221,13 @@ public abstract class EvolutionCases : TestHosts
         }
         Assert.True(field.HasDefault, $"{upgrade}: {field} was invented.");
     }
+
+    public sealed record Address(string City);
+
+    public sealed record AddressWithZip(string City, string? Zip = null);
+
+    public sealed record Person<T>(int Age, T? Home, List<T> Earlier, Dictionary<string, T> Named)
+        where T : class;
 
     private sealed record Upgrade(string Name, Change Change, GeneratedType Old, GeneratedType New, bool HasUpcast)
     {

@@ -68,6 +68,46 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
+    public async Task New_property_of_a_folded_record_is_never_stale_or_a_default()
+    {
+        await StartAsync(redis => Declare(redis, hasIndex: false));
+        await AppendAsync(10);
+        await AppendAsync(3);
+        var current = await StoreAsync(redis => redis.Record<CountingAccount>(record => record
+            .Name("account")
+            .StartsWith<Credited>(credited => new(credited.Amount, Count: 1))
+            .Fold<Credited>((account, credited) => new(account.Balance + credited.Amount, account.Count + 1))));
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => current.GetAsync<CountingAccount>("ann"));
+        await Assert.ThrowsAsync<InvalidDataException>(
+            () => current.TransactAsync(tx => tx.AppendAsync<CountingAccount>("ann", new Credited("ann"))));
+        await current.RewriteAsync<CountingAccount>();
+
+        await Assert.ThrowsAsync<InvalidDataException>(() => AppendAsync(1));
+        Assert.Equal(["ann"], (await Store.RewriteAsync<Account>()).UnreadableIds);
+        Assert.Equal(13, await BalanceAsync());
+        Assert.Equal(new CountingAccount(13, Count: 2), await current.GetAsync<CountingAccount>("ann"));
+    }
+
+    [Fact]
+    public async Task Old_code_does_not_fold_an_event_that_has_an_unknown_property()
+    {
+        await StartAsync(redis => Declare(redis, hasIndex: false));
+        await Store.TransactAsync(tx => tx.AppendAsync<Account>("bob", new Credited("bob", 5)));
+        var current = await StoreAsync(redis => redis
+            .ConfigureEvent<CreditedWithFee>(options => options.Name = "credited")
+            .Record<Account>(record => record.StartsWith<CreditedWithFee>(credited => new(credited.Amount - credited.Fee))));
+        await current.TransactAsync(tx => tx.AppendAsync<Account>("ann", new CreditedWithFee("ann", 100, Fee: 3)));
+
+        Assert.Equal(["ann"], (await Store.RewriteAsync<Account>()).UnreadableIds);
+        await Assert.ThrowsAsync<InvalidDataException>(() => Store.GetAtVersionAsync<Account>("ann", 1));
+
+        Assert.Equal(97, await BalanceAsync());
+        Assert.Single(await Store.ReadHistoryAsync<Account>("ann").ToListAsync());
+        Assert.Empty((await current.RewriteAsync<Account>()).UnreadableIds);
+    }
+
+    [Fact]
     public async Task Deleting_a_record_deletes_its_history()
     {
         await StartAsync(redis => Declare(redis));
@@ -125,4 +165,8 @@ public abstract class HistoryCases : TestHosts
 
     private Task<long> AppendAsync(long amount, long? expectedVersion = null)
         => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", amount), expectedVersion));
+
+    public sealed record CountingAccount(long Balance, int Count = 0);
+
+    public sealed record CreditedWithFee(string AccountId, long Amount, long Fee = 0);
 }

@@ -131,12 +131,17 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_removes_an_index_that_is_no_longer_declared()
+    public async Task Rewrite_removes_an_index_only_if_the_removal_is_declared()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
-        var plain = await StoreAsync();
+        var rolledBack = await StoreAsync();
+        var plain = await StoreAsync(redis => redis.Record<Hold>(
+            record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.RewriteAsync<Hold>());
         await Assert.ThrowsAsync<InvalidOperationException>(() => plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
+        Assert.Equal("a", (await Store.FindAsync<Hold>("code", "x"))?.Key);
 
         await plain.RewriteAsync<Hold>();
 
@@ -158,6 +163,20 @@ public abstract class IndexCases : TestHosts
         await current.WriteAsync(tx => tx.Delete<Hold>("a"));
         await current.RewriteAsync<Hold>();
         Assert.Equal("b", (await current.FindAsync<Hold>("code", "x"))?.Key);
+    }
+
+    [Fact]
+    public async Task Integer_that_an_index_cannot_order_exactly_is_rejected()
+    {
+        const long Largest = (1L << 53) - 1;
+        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", account => account.Balance)));
+        await Store.WriteAsync(tx => tx.Set("a", new Account(Largest)));
+        await Store.WriteAsync(tx => tx.Set("b", new Account(Largest - 1)));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(Largest + 2))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(long.MinValue))));
+
+        Assert.Equal(["b", "a"], (await Store.ListAsync<Account>("all")).Items.Select(item => item.Key));
     }
 
     protected abstract Task SoonAsync(Func<Task> assertions);

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Collections.Immutable;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
@@ -31,10 +32,140 @@ public abstract class RecordCases : TestHosts
         var current = await StoreAsync<Basket<Freezable>>();
         await current.WriteAsync(tx => tx.Set("a", new Basket<Freezable>([new(1, IsFrozen: true)])));
 
-        await old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(2), new(1)])));
-        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(3)]))));
+        await old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(1)])));
+        await Assert.ThrowsAsync<InvalidDataException>(() => old.WriteAsync(tx => tx.Set("a", new Basket<Account>([new(1), new(1)]))));
 
-        Assert.Equal([new(2), new(1, IsFrozen: true)], (await current.GetAsync<Basket<Freezable>>("a"))!.Items);
+        Assert.Equal([new(1, IsFrozen: true)], (await current.GetAsync<Basket<Freezable>>("a"))!.Items);
+    }
+
+    [Fact]
+    public async Task Old_instance_cannot_move_a_record_with_unknown_properties_but_can_erase_it()
+    {
+        var old = await StoreAsync();
+        var current = await StoreAsync<Freezable>();
+        await old.WriteAsync(tx => tx.Set("plain", new Account(1)));
+        await current.WriteAsync(tx => tx.Set("ann", new Freezable(100, IsFrozen: true)));
+
+        await MoveAsync("plain", "moved");
+        await Assert.ThrowsAsync<InvalidDataException>(() => MoveAsync("ann", "bob"));
+        Assert.Equal(new Freezable(100, IsFrozen: true), await current.GetAsync<Freezable>("ann"));
+
+        await MoveAsync("ann", "ann");
+        Assert.Equal(new Freezable(100), await current.GetAsync<Freezable>("ann"));
+
+        Task MoveAsync(string from, string to) => old.TransactAsync(async tx =>
+        {
+            var account = await tx.GetAsync<Account>(from);
+            tx.Delete<Account>(from);
+            tx.Set(to, account!);
+        });
+    }
+
+    [Fact]
+    public async Task Value_that_another_type_would_change_is_unreadable()
+    {
+        await AssertUnreadableAsync<List<int>, HashSet<int>>([1, 1, 2]);
+        await AssertUnreadableAsync<HashSet<Freezable>, HashSet<Account>>([new(1), new(1, IsFrozen: true)]);
+        await AssertUnreadableAsync<DateTimeOffset, DateTime>(new(2020, 1, 1, 9, 0, 0, TimeSpan.FromMinutes(541)));
+
+        async Task AssertUnreadableAsync<TStored, TRead>(TStored value)
+        {
+            var id = Guid.NewGuid().ToString();
+            var writer = await StoreAsync<Box<TStored>>();
+            var reader = await StoreAsync<Box<TRead>>();
+            await writer.WriteAsync(tx => tx.Set(id, new Box<TStored>(value)));
+
+            await Assert.ThrowsAsync<InvalidDataException>(() => reader.GetAsync<Box<TRead>>(id));
+        }
+    }
+
+    [Fact]
+    public async Task Upcast_of_an_indexed_type_must_be_confirmed()
+    {
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(async () =>
+        {
+            var store = await StoreAsync<Renamed>(
+                record => record.Version(2).Upcast<Account>(1, old => new(old.Balance)).OrderedIndex("all"));
+            await store.GetAsync<Renamed>("ann");
+        });
+
+        Assert.Contains("keepsIndexes", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Upcast_that_changes_an_indexed_value_needs_a_new_index()
+    {
+        var old = await StoreAsync<Account>(record => record.Unique("balance", account => account.Balance));
+        await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
+        var same = await StoreAsync<Renamed>(record => DeclareUpcast(record.Unique("balance", account => account.Amount)));
+        var wrong = await StoreAsync<Renamed>(record => InCents(record).Unique("balance", account => account.Amount));
+        var right = await StoreAsync<Renamed>(
+            record => InCents(record).RemoveIndex("balance").Unique("cents", account => account.Amount));
+
+        Assert.Equal("ann", (await same.FindAsync<Renamed>("balance", 1L))?.Key);
+        await Assert.ThrowsAsync<InvalidDataException>(() => wrong.GetAsync<Renamed>("ann"));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => right.FindAsync<Renamed>("cents", 100L));
+
+        await right.RewriteAsync<Renamed>();
+        Assert.Equal("ann", (await right.FindAsync<Renamed>("cents", 100L))?.Key);
+
+        static RecordBuilder<Renamed> InCents(RecordBuilder<Renamed> record)
+            => record.Version(2).Upcast<Account>(1, old => new(old.Balance * 100), keepsIndexes: true);
+    }
+
+    [Fact]
+    public async Task Value_that_would_not_come_back_is_rejected()
+    {
+        await AssertRejectedAsync(new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase), "comparer");
+        await AssertRejectedAsync<ISet<string>>(new HashSet<string>(StringComparer.OrdinalIgnoreCase), "comparer");
+        await AssertRejectedAsync(new SortedSet<string>(StringComparer.Ordinal), "comparer");
+        await AssertRejectedAsync(ImmutableDictionary.Create<string, int>(StringComparer.OrdinalIgnoreCase), "comparer");
+        await AssertRejectedAsync<List<string>>(new TagList(), nameof(TagList));
+        await AssertRejectedAsync("ab😀"[..3], "surrogate");
+        await AssertRejectedAsync(new Dictionary<string, int> { ["😀"[1..]] = 1 }, "surrogate");
+        await AssertRejectedAsync(new Doctor("Who"), "Constructors and setters");
+
+        async Task AssertRejectedAsync<T>(T value, string reason)
+        {
+            var store = await StoreAsync(redis => redis
+                .Record<Box<T>>(record => record.Name("box"))
+                .ConfigureEvent<Box<T>>(options => options.Name = "box"));
+            var box = new Box<T>(value);
+
+            var asRecord = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Set("a", box)));
+            var asEvent = await Assert.ThrowsAsync<InvalidOperationException>(() => store.WriteAsync(tx => tx.Publish(box)));
+
+            Assert.Contains(reason, asRecord.Message, StringComparison.Ordinal);
+            Assert.Contains(reason, asEvent.Message, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task Ordinary_collections_and_overridden_properties_come_back()
+    {
+        await StartAsync();
+        var stored = new Ordinary(
+            ["😀"],
+            new HashSet<int> { 1 },
+            new(StringComparer.Ordinal) { ["Ann"] = 1 },
+            new() { ["Ann"] = 2 },
+            ["b", "a"],
+            new() { Count = 3 });
+
+        await Store.WriteAsync(tx => tx.Set("a", stored));
+
+        var restored = await Store.GetAsync<Ordinary>("a");
+        Assert.Equivalent(stored, restored, strict: true);
+        Assert.Equal(2, restored!.IgnoringCase["ANN"]);
+    }
+
+    [Fact]
+    public void Lock_of_a_record_does_not_reveal_its_id()
+    {
+        var name = RecordType.LockOf("member:{default}:ann@example.com");
+
+        Assert.Matches("^lock:member:{default}:[0-9a-f]{24}:record$", name);
+        Assert.NotEqual(name, RecordType.LockOf("member:{default}:bob@example.com"));
     }
 
     [Fact]
@@ -137,6 +268,7 @@ public abstract class RecordCases : TestHosts
         await AssertRefusedAsync(new PrivateSetter(), "Total");
         await AssertRefusedAsync(new Untyped(1), "Value");
         await AssertRefusedAsync(new Nested([]), "Items");
+        await AssertRefusedAsync(new Hiding(), "Count");
 
         async Task AssertRefusedAsync<T>(T value, string property)
             where T : class
@@ -195,7 +327,8 @@ public abstract class RecordCases : TestHosts
 
     protected abstract Task SoonAsync(Func<Task> assertions);
 
-    private static void DeclareUpcast(RecordBuilder<Renamed> record) => record.Version(2).Upcast<Account>(1, old => new(old.Balance));
+    private static void DeclareUpcast(RecordBuilder<Renamed> record)
+        => record.Version(2).Upcast<Account>(1, old => new(old.Balance), keepsIndexes: true);
 
     /// <summary>Starts an instance in which a class takes the place of <see cref="Account"/>.</summary>
     private Task<IRedisStore> StoreAsync<T>(Action<RecordBuilder<T>>? configure = null)
@@ -207,6 +340,43 @@ public abstract class RecordCases : TestHosts
     public sealed record Renamed(long Amount = 0);
 
     public sealed record Basket<T>(List<T> Items);
+
+    public sealed record Box<T>(T Value);
+
+    public sealed record Ordinary(
+        IReadOnlyList<string> Texts,
+        IEnumerable<int> Numbers,
+        Dictionary<string, int> Ordinal,
+        IgnoringCase IgnoringCase,
+        ImmutableHashSet<string> Unordered,
+        Overriding Overriding);
+
+    public sealed class IgnoringCase() : Dictionary<string, int>(StringComparer.OrdinalIgnoreCase);
+
+    public sealed class TagList : List<string>
+    {
+        public string Owner { get; set; } = "ann";
+    }
+
+    public sealed class Doctor(string name)
+    {
+        public string Name { get; } = $"Dr. {name}";
+    }
+
+    public class Counted
+    {
+        public virtual int Count { get; set; }
+    }
+
+    public sealed class Overriding : Counted
+    {
+        public override int Count { get; set; }
+    }
+
+    public sealed class Hiding : Counted
+    {
+        public new string Count { get; set; } = "";
+    }
 
     public sealed record Sorted(SortedSet<int> Items);
 
