@@ -268,7 +268,7 @@ public abstract class RecordCases : TestHosts
         await AssertRefusedAsync(new PrivateSetter(), "Total");
         await AssertRefusedAsync(new Untyped(1), "Value");
         await AssertRefusedAsync(new Nested([]), "Items");
-        await AssertRefusedAsync(new Hiding(), "Count");
+        await AssertRefusedAsync(new NestedHiding(new()), "Count");
 
         async Task AssertRefusedAsync<T>(T value, string property)
             where T : class
@@ -377,6 +377,8 @@ public abstract class RecordCases : TestHosts
     {
         public new string Count { get; set; } = "";
     }
+
+    public sealed record NestedHiding(Hiding Value);
 
     public sealed record Sorted(SortedSet<int> Items);
 
