@@ -6,7 +6,10 @@ using Npgsql;
 
 namespace AspireRedis.Benchmarks.Transactions;
 
-/// <summary>Runs the chains of Benchmarks/SqlShop/Chain.cs. HTTP only starts a round; the callers run in the peer's process.</summary>
+/// <summary>
+/// Measures the peer on PostgreSQL: each call changes a row and publishes an event, whose handler changes another row. HTTP only starts
+/// a round; the callers run in the peer's process (Benchmarks/SqlShop/Chain.cs).
+/// </summary>
 internal sealed class SqlChain : IAsyncDisposable
 {
     // Redis does not wait for its disk by default, so PostgreSQL does not either.

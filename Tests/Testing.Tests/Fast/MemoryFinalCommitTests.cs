@@ -17,6 +17,6 @@ public sealed class MemoryFinalCommitTests : FinalCommitCases
 
     protected override Task PassWindowAsync() => _redis.AdvanceAsync(Window);
 
-    // The keys in memory are not visible. The cases also observe the marks through their effects.
+    // A test cannot list the keys of the in-memory Redis. The cases also observe the marks through their effects.
     protected override Task AssertNoMarksAsync() => Task.CompletedTask;
 }

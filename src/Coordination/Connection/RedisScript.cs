@@ -154,7 +154,7 @@ public sealed partial class RedisScript
 
     private RedisScript WithFlag(string flag)
     {
-        // Replacing the first line keeps the line numbers in errors.
+        // Replace the first line instead of adding one, so that errors report the right line numbers.
         var startsWithCode = !Text.StartsWith("#!", StringComparison.Ordinal) && !Text.StartsWith("-- ", StringComparison.Ordinal);
         var code = startsWithCode ? Text : Text.Split('\n', 2)[1];
         return new RedisScript(Name, $"#!lua flags={flag}\n{code}", Repeatable);

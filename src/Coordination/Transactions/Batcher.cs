@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination;
 internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<TItem>, Task> sendAsync)
     where TKey : notnull
 {
-    // Redis runs no other command during a batch. One of this size takes about 2 ms.
+    // Redis runs no other command during a batch. A full batch blocks it for about 2 ms.
     private const int MaxItems = 128;
     private const int MaxBytes = 256 * 1024;
 

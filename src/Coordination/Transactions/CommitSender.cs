@@ -16,7 +16,8 @@ internal sealed class CommitSender
     private readonly DefaultDurability _defaults;
     private readonly Batcher<(string Partition, Durability? Durability), CommitCall> _batcher;
 
-    // The receipts that no call is using. Their number depends on the concurrency, not on the rate of commits.
+    // A receipt is a key in which Redis records a call's outcome, in case the reply is lost. Later calls reuse these idle keys, so their
+    // number depends on the concurrency, not on the rate of commits.
     private readonly ConcurrentStack<Receipt> _receipts = new();
 
     public CommitSender(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)

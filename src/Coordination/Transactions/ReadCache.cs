@@ -8,7 +8,7 @@ internal sealed class ReadCache(Func<string, Task<StoredValue>> readAsync)
     private readonly Lock _lock = new();
     private readonly Dictionary<string, Task<StoredValue>> _values = new(StringComparer.Ordinal);
 
-    /// <summary>Returns the value of a key; null if nobody has read or written it.</summary>
+    /// <summary>Returns the value of a key; null if the cache does not have it.</summary>
     public Task<StoredValue>? Find(string key)
     {
         lock (_lock)

@@ -80,12 +80,24 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     [Fact]
     public async Task Handler_that_exceeds_its_time_limit_fails_and_the_dead_letter_keeps_the_trace()
     {
-        await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
+        var clock = new FakeTimeProvider(DateTimeOffset.UtcNow);
+        var limit = TimeSpan.FromSeconds(30);
+        await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
         using var request = new Activity("request").Start();
         await client.AppendNumbersAsync("{slow}", 0, 1);
-        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{slow}"),
-            new() { Group = "g", MaxDeliveries = 2, RetryDelay = s_soon, HandlerTimeout = s_soon }, WaitForEverAsync);
+        var options = new ConsumerGroupOptions { Group = "g", MaxDeliveries = 2, RetryDelay = s_soon, HandlerTimeout = limit };
+        await using var group = new RunningGroup<Numbered>(client, Numbered.Topic("{slow}"), options, (message, token) =>
+        {
+            // The limit must not pass earlier, while the consumer still reads the marks of a repeated event.
+            clock.Advance(limit);
+            return WaitForEverAsync(message, token);
+        });
 
+        await Eventually.TrueAsync(() =>
+        {
+            clock.Advance(s_soon);
+            return group.Received.Count == 2;
+        }, "the event is delivered twice");
         var letter = await DeadLetterAsync(client, "{slow}");
 
         Assert.StartsWith("failed in 2 deliveries, the last time with TimeoutException", letter.Reason, StringComparison.Ordinal);
