@@ -12,8 +12,8 @@ public abstract record AttemptContext
     internal UnitOfWork? Work { private get; init; }
 
     private protected UnitOfWork Attempt => Work ?? throw new InvalidOperationException(
-        "This context cannot write, because it belongs to a batch or was not created by the library. In a batch handler, use "
-        + "batch.CommitAsync. To test a handler or a job, use UseInMemoryRedis.");
+        "This context cannot write, because it belongs to a batch or was not created by the library. "
+        + "In a batch handler, use batch.CommitAsync. To test a handler or a job, use UseInMemoryRedis.");
 
     /// <summary>Runs a named write: a transaction that takes effect once for this event, or for this occurrence of a job.</summary>
     /// <remarks>
@@ -30,21 +30,31 @@ public abstract record AttemptContext
     /// <exception cref="InvalidOperationException">The attempt has ended, has used this name, or has begun its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null,
+        string name,
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => Attempt.OnceAsync(name, transaction, options, cancellationToken);
+    {
+        return Attempt.OnceAsync(name, transaction, options, cancellationToken);
+    }
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
+        string name,
+        Func<IRedisTransaction, Task> transaction,
+        CancellationToken cancellationToken)
         => OnceAsync(name, transaction, null, cancellationToken);
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     [OverloadResolutionPriority(1)]
     public Task<bool> OnceAsync(
-        string name, Action<IRedisTransaction> transaction, TransactionOptions? options = null,
+        string name,
+        Action<IRedisTransaction> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => OnceAsync(name, TransactionFunction.From(transaction), options, cancellationToken);
+    {
+        return OnceAsync(name, TransactionFunction.From(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="OnceAsync(string, Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> OnceAsync(string name, Action<IRedisTransaction> transaction, CancellationToken cancellationToken)

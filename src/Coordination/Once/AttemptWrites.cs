@@ -71,23 +71,21 @@ internal sealed class AttemptWrites
     }
 
     /// <summary>Runs the final commit after the named writes that are still running.</summary>
-    public Task<T> RunFinalAsync<T>(Func<Task<T>> commit) => RunNamedAsync(Final, async () =>
+    public Task<T> RunFinalAsync<T>(Func<Task<T>> commit)
     {
-        Task<Exception?>[] named;
-        lock (_lock)
-        {
-            named = [.. _writes.Where(write => write.Key != Final).Select(write => write.Value)];
-        }
+        return RunNamedAsync(Final, RunAsync);
 
-        // Inside the function of a named write, the commit would wait for itself. The store refuses it instead.
-        if (!FunctionScope.IsInside && await FindFailureAsync(named).ConfigureAwait(false) is { } failure)
+        async Task<T> RunAsync()
         {
-            throw new InvalidOperationException(
-                "Nothing was committed, because a concurrent named write has failed.", failure);
-        }
+            // Inside the function of a named write, the commit would wait for itself. The store refuses it instead.
+            if (!FunctionScope.IsInside)
+            {
+                await WaitForNamedWritesAsync().ConfigureAwait(false);
+            }
 
-        return await commit().ConfigureAwait(false);
-    });
+            return await commit().ConfigureAwait(false);
+        }
+    }
 
     /// <summary>Runs a write. If it throws, its name can be used again.</summary>
     public async Task<T> RunNamedAsync<T>(string name, Func<Task<T>> write)
@@ -134,6 +132,22 @@ internal sealed class AttemptWrites
     {
         var failures = await Task.WhenAll(writes).ConfigureAwait(false);
         return Array.Find(failures, failure => failure is not null);
+    }
+
+    private async Task WaitForNamedWritesAsync()
+    {
+        Task<Exception?>[] named;
+        lock (_lock)
+        {
+            named = [.. _writes.Where(write => write.Key != Final).Select(write => write.Value)];
+        }
+
+        var failure = await FindFailureAsync(named).ConfigureAwait(false);
+        if (failure is not null)
+        {
+            throw new InvalidOperationException(
+                "Nothing was committed, because a concurrent named write has failed.", failure);
+        }
     }
 
     private Task WhenCommitsEndAsync()

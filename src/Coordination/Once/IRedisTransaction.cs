@@ -58,7 +58,10 @@ public interface IRedisTransaction
     /// <param name="dueAt">The time. If it is in the past, the event is due immediately.</param>
     /// <inheritdoc cref="Schedule{T}(T, TimeSpan, string?, IReadOnlyDictionary{string, string}?)"/>
     void Schedule<T>(
-        T message, DateTimeOffset dueAt, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null)
         where T : class;
 
     /// <summary>Cancels a timer. If it has just fired, its event is still delivered, so the handler must check the current state.</summary>

@@ -68,16 +68,21 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         tx.Use(keys.KeyIn(partition));
         Prefetch(tx, partition, field);
         var state = await ReadStateAsync(tx, partition).ConfigureAwait(false);
-        // The home hash has no fields without a state.
-        var isEmpty = partition == keys.Home && state.Phase == MarkPhase.None;
-        var stored = isEmpty ? null : await tx.ReadAsync(keys.FieldIn(partition, field)).ConfigureAwait(false);
+        if (partition == keys.Home && state.Phase == MarkPhase.None)
+        {
+            // The home hash has no fields without a state.
+            return new Mark(state, null, []);
+        }
+
+        var stored = await tx.ReadAsync(keys.FieldIn(partition, field)).ConfigureAwait(false);
         if (stored is not { } value)
         {
             return new Mark(state, null, []);
         }
 
         var tagLength = value.Span.IndexOf((byte)'}') + 1;
-        return new Mark(state, Encoding.UTF8.GetString(value.Span[..tagLength]), value[tagLength..].ToArray());
+        var tag = Encoding.UTF8.GetString(value.Span[..tagLength]);
+        return new Mark(state, tag, value[tagLength..].ToArray());
     }
 
     /// <summary>Returns the result of the final commit, once it is durable; null if the work has not finished.</summary>
@@ -144,7 +149,12 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
             }
 
             Keep(tx, slot.Partition);
-            return mark.Partition == slot.Partition ? null : mark.Partition ?? target;
+            if (mark.Partition == slot.Partition)
+            {
+                return null;
+            }
+
+            return mark.Partition ?? target;
         }
     }
 
@@ -204,7 +214,9 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     }
 
     private static MarkPhase PhaseOf(string field)
-        => field.StartsWith(NamePrefix, StringComparison.Ordinal) ? MarkPhase.HasNamedWrite : MarkPhase.Open;
+    {
+        return field.StartsWith(NamePrefix, StringComparison.Ordinal) ? MarkPhase.HasNamedWrite : MarkPhase.Open;
+    }
 
     private bool IsFinalAtHome(string partition, string field) => field == FinalCommit && partition == keys.Home;
 
@@ -217,7 +229,11 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         {
             var mark = await store.TransactAsync(
                 work, tx => ReadAsync(tx, slot.Partition, slot.Field), null, cancellationToken).ConfigureAwait(false);
-            closed ??= mark.State.IsClosed ? mark.State : null;
+            if (mark.State.IsClosed)
+            {
+                closed ??= mark.State;
+            }
+
             if (mark.Partition is null || mark.Partition == slot.Partition)
             {
                 return (slot, mark with { State = closed ?? mark.State });
@@ -228,36 +244,51 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     }
 
     /// <summary>Adds a partition to the list in the home hash. Returns false if the work has finished.</summary>
-    private Task<bool> TryListAsync(
-        string partition, CancellationToken cancellationToken) => UpdateAsync(keys.Home, async tx =>
+    private Task<bool> TryListAsync(string partition, CancellationToken cancellationToken)
     {
-        var state = await ReadStateAsync(tx, keys.Home).ConfigureAwait(false);
-        if (!state.IsClosed)
+        return UpdateAsync(keys.Home, ListAsync, cancellationToken);
+
+        async Task<bool> ListAsync(IRawTransaction tx)
         {
+            var state = await ReadStateAsync(tx, keys.Home).ConfigureAwait(false);
+            if (state.IsClosed)
+            {
+                return false;
+            }
+
             Advance(tx, state, MarkPhase.Open, partition);
             Keep(tx, keys.Home);
+            return true;
         }
+    }
 
-        return !state.IsClosed;
-    }, cancellationToken);
-
-    private Task<bool> ExpireHomeAsync(
-        TimeSpan period, CancellationToken cancellationToken) => UpdateAsync(keys.Home, tx =>
+    private Task<bool> ExpireHomeAsync(TimeSpan period, CancellationToken cancellationToken)
     {
-        tx.Expire(keys.HomeKey, period);
-        if (keys.Owner is not null)
-        {
-            tx.Index(keys.UnfinishedKey, keys.HomeKey, null);
-        }
+        return UpdateAsync(keys.Home, ExpireAsync, cancellationToken);
 
-        return Task.FromResult(true);
-    }, cancellationToken);
+        Task<bool> ExpireAsync(IRawTransaction tx)
+        {
+            tx.Expire(keys.HomeKey, period);
+            if (keys.Owner is not null)
+            {
+                tx.Index(keys.UnfinishedKey, keys.HomeKey, null);
+            }
+
+            return Task.FromResult(true);
+        }
+    }
 
     private async Task<MarkState> ReadStateAsync(IRawTransaction tx, string partition)
-        => MarkState.Parse(await tx.ReadAsync(keys.FieldIn(partition, StateField)).ConfigureAwait(false));
+    {
+        var stored = await tx.ReadAsync(keys.FieldIn(partition, StateField)).ConfigureAwait(false);
+        return MarkState.Parse(stored);
+    }
 
     private void WriteField(IRawTransaction tx, string partition, string field, string chosen, byte[] result)
-        => tx.Write(keys.FieldIn(partition, field), [.. Encoding.UTF8.GetBytes(chosen), .. result], null);
+    {
+        byte[] value = [.. Encoding.UTF8.GetBytes(chosen), .. result];
+        tx.Write(keys.FieldIn(partition, field), value, null);
+    }
 
     /// <summary>Writes the new state. An unchanged state is not written, because concurrent named writes would conflict.</summary>
     private void Advance(IRawTransaction tx, MarkState state, MarkPhase phase, string? otherPartition)
@@ -276,7 +307,9 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     /// <summary>Runs a transaction in each partition that the home hash lists.</summary>
     private Task<bool[]> UpdateOthersAsync(
-        MarkState state, Action<IRawTransaction, string> change, CancellationToken cancellationToken)
+        MarkState state,
+        Action<IRawTransaction, string> change,
+        CancellationToken cancellationToken)
     {
         return Task.WhenAll(state.OtherPartitions.Select(UpdateOneAsync));
 
@@ -289,12 +322,18 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     /// <summary>Runs a transaction that changes only marks.</summary>
     private Task<T> UpdateAsync<T>(
-        string partition, Func<IRawTransaction, Task<T>> function, CancellationToken cancellationToken)
-        => store.TransactAsync(work, tx =>
+        string partition,
+        Func<IRawTransaction, Task<T>> function,
+        CancellationToken cancellationToken)
+    {
+        return store.TransactAsync(work, RunAsync, options: null, cancellationToken);
+
+        Task<T> RunAsync(IRawTransaction tx)
         {
             tx.Use(keys.KeyIn(partition));
             return function(tx);
-        }, null, cancellationToken);
+        }
+    }
 }
 
 /// <summary>One field in the chain of a write.</summary>
@@ -319,12 +358,21 @@ internal sealed record Mark(MarkState State, string? Partition, byte[] Result)
 }
 
 /// <summary>Specifies how far a unit of work has come. The value never decreases.</summary>
-internal enum MarkPhase { None, Open, HasNamedWrite, Closed }
+internal enum MarkPhase
+{
+    None,
+    Open,
+    HasNamedWrite,
+    Closed,
+}
 
 /// <summary>The field <c>state</c> of a hash: the digit of the phase, followed by the hash tags of the other partitions.</summary>
 internal sealed record MarkState(MarkPhase Phase, string Tags)
 {
     public bool IsClosed => Phase == MarkPhase.Closed;
+
+    /// <summary>Gets a value indicating whether the hash lists no other partition.</summary>
+    public bool IsAlone => Tags.Length == 0;
 
     public IEnumerable<string> OtherPartitions
         => Tags.Split('}', StringSplitOptions.RemoveEmptyEntries).Select(tag => tag + "}");

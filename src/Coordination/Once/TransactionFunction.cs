@@ -5,7 +5,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Refuses functions that would go on after their transaction has committed.</summary>
 internal static class TransactionFunction
 {
-    public const string NotAwaited = "The function must return Task or nothing. Otherwise, only a part of it may be committed. "
+    public const string NotAwaited
+        = "The function must return Task or nothing. Otherwise, only a part of it may be committed. "
         + "For a ValueTask, write 'async tx => await ...'. To ignore another value, use a lambda with braces.";
 
     public static Func<IRedisTransaction, Task> From(Action<IRedisTransaction> transaction)

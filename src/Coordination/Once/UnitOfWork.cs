@@ -31,8 +31,10 @@ internal class UnitOfWork : IDisposable
     public AttemptWrites Writes { get; } = new();
 
     /// <summary>Gets the advice for a write that is not declared.</summary>
-    public virtual string Remedy => "A job can run again, so each write must say whether it repeats. Use context.OnceAsync(name, ...) "
-        + "for a write that happens once for each occurrence, or set IsRepeatable in the options if it may happen in each attempt.";
+    public virtual string Remedy
+        => "A job can run again, so each write must say whether it repeats. "
+        + "Use context.OnceAsync(name, ...) for a write that happens once for each occurrence, "
+        + "or set IsRepeatable in the options if it may happen in each attempt.";
 
     /// <summary>Gets a value indicating whether a write may declare itself repeatable.</summary>
     public bool AllowsRepeatableWrites { get; init; } = true;
@@ -66,7 +68,9 @@ internal class UnitOfWork : IDisposable
 
     /// <summary>Returns the attempt whose rules apply to a transaction. Repeatable writes are free once the attempt has ended.</summary>
     public static UnitOfWork? Of(TransactionOptions options)
-        => options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
+    {
+        return options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
+    }
 
     /// <summary>Makes this the attempt of the calling method and of everything that it calls.</summary>
     public UnitOfWork Enter() => s_current.Value = this;
@@ -92,7 +96,9 @@ internal class UnitOfWork : IDisposable
         Func<IRedisTransaction, Task<byte[]>> function,
         TransactionOptions? options,
         CancellationToken cancellationToken)
-        => Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
+    {
+        return Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
+    }
 
     /// <summary>Makes the final commit, also after the attempt has ended, and stores the bytes that its function returns.</summary>
     /// <inheritdoc cref="CommitAsync"/>
@@ -158,12 +164,7 @@ internal class UnitOfWork : IDisposable
                     break;
                 }
 
-                if (chosen != Marks.Keys.Home && OtherPartitionRemedy is { } remedy)
-                {
-                    throw new PartitionException(
-                        $"Nothing was written, because the commit uses {chosen} instead of {Marks.Keys.Home}. {remedy}");
-                }
-
+                ThrowIfNotAllowed(chosen);
                 next = await Marks.ForwardAsync(slot, chosen, cancellationToken).ConfigureAwait(false);
             }
 
@@ -180,10 +181,22 @@ internal class UnitOfWork : IDisposable
             $"The write '{field}' keeps changing its partition. Do not create random ids in its function.");
     }
 
+    private void ThrowIfNotAllowed(string partition)
+    {
+        var home = Marks.Keys.Home;
+        if (partition != home && OtherPartitionRemedy is { } remedy)
+        {
+            throw new PartitionException(
+                $"Nothing was written, because the commit uses {partition} instead of {home}. {remedy}");
+        }
+    }
+
     /// <summary>Runs the application's function, and then keeps its changes only if the write has no mark yet.</summary>
     /// <remarks>The mark is awaited last, so that its read shares a round trip with the function's first read.</remarks>
     private async Task<Outcome> RunAsync(
-        IRawTransaction tx, MarkSlot slot, Func<IRedisTransaction, Task<byte[]>> function)
+        IRawTransaction tx,
+        MarkSlot slot,
+        Func<IRedisTransaction, Task<byte[]>> function)
     {
         var partition = slot.Partition;
         var field = slot.Field;
@@ -208,23 +221,28 @@ internal class UnitOfWork : IDisposable
         }
 
         var mark = await Marks.ReadAsync(tx, partition, field).ConfigureAwait(false);
-        var isAlone = mark.State.Tags.Length == 0;
-        if (!mark.IsTaken)
+        if (mark.IsTaken)
         {
-            failure?.Throw();
-            if (slot.Write == CommitField)
-            {
-                Writes.ThrowIfWriteCameLate();
-            }
-
-            Marks.Write(tx, partition, field, result, mark.State);
-            return new Outcome { IsApplied = true, IsClosed = isAlone && field == Marks.FinalCommit };
+            return Discard(tx, partition, mark);
         }
 
+        failure?.Throw();
+        if (slot.Write == CommitField)
+        {
+            Writes.ThrowIfWriteCameLate();
+        }
+
+        Marks.Write(tx, partition, field, result, mark.State);
+        return new Outcome { IsApplied = true, IsClosed = mark.State.IsAlone && field == Marks.FinalCommit };
+    }
+
+    /// <summary>Discards the changes of a write that already has a mark.</summary>
+    private Outcome Discard(IRawTransaction tx, string partition, Mark mark)
+    {
         tx.DiscardChanges();
         if (mark.State.IsClosed)
         {
-            return new Outcome { IsClosed = isAlone };
+            return new Outcome { IsClosed = mark.State.IsAlone };
         }
 
         Marks.Keep(tx, partition);

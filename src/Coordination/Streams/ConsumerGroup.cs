@@ -71,10 +71,13 @@ internal sealed class ConsumerGroup(
         var failure = await TryPrepareAsync(timeout.Token).ConfigureAwait(false);
         if (failure is null && startsAtEnd)
         {
-            Task creating = Task.WhenAll(stream.Parts.Select(
-                part => RedisConsumerGroups.CreateAsync(
-                    deployment, part, options.Group, options.StartAt, cancellationToken)));
+            Task creating = Task.WhenAll(stream.Parts.Select(CreateInAsync));
             await creating.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        Task CreateInAsync(StreamPart part)
+        {
+            return RedisConsumerGroups.CreateAsync(deployment, part, options.Group, options.StartAt, cancellationToken);
         }
     }
 
@@ -107,8 +110,8 @@ internal sealed class ConsumerGroup(
             if (!stopping.IsCancellationRequested)
             {
                 Failures.Report(whole, Work, failure, LogLevel.Warning);
-                await Task.Delay(
-                    s_retryInterval, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                var pause = Task.Delay(s_retryInterval, clock, stopping);
+                await pause.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 
@@ -155,6 +158,8 @@ internal sealed class ConsumerGroup(
         using var limits = hasLimits ? new GroupLimits(limiters, options) : null;
         var handlers = new SemaphoreSlim(options.MaxConcurrency);
         var lastTry = new SemaphoreSlim(1);
+        var isFair = routes[0].HasFairnessKey;
+        var hasOrderingKey = Array.Exists(routes, route => route.OrderingKeyOf is not null);
         if (stream.Parts.Count == 1)
         {
             await SuperviseAsync(partition: 0, fence: null, stopping).ConfigureAwait(false);
@@ -179,15 +184,17 @@ internal sealed class ConsumerGroup(
                 Failures = Failures,
                 OnSignal = OnSignal,
                 AllParts = stream.Parts,
-                IsFair = routes[0].HasFairnessKey,
-                IsOrdered = !routes[0].HasFairnessKey && Array.Exists(routes, route => route.OrderingKeyOf is not null),
+                IsFair = isFair,
+                IsOrdered = hasOrderingKey && !isFair,
             };
             return new ConsumerSupervisor(group, CreateProcessor).RunAsync(until);
         }
     }
 
     private EventProcessor CreateProcessor(GroupContext group)
-        => new(group, routes, _handledTypes, new EventConfirmer(group, writer, defaults));
+    {
+        return new(group, routes, _handledTypes, new EventConfirmer(group, writer, defaults));
+    }
 }
 
 /// <summary>A consumer group that this host runs. Health checks use these registrations.</summary>

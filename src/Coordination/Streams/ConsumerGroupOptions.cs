@@ -162,6 +162,12 @@ public class ConsumerGroupOptions
             ArgumentException.ThrowIfNullOrWhiteSpace(Consumer);
         }
 
+        ValidateLimits();
+        ValidateTimes();
+    }
+
+    private void ValidateLimits()
+    {
         OptionRange.Check(BatchSize, 1, MaxCount);
         // Each handler needs a worker, and each partition has workers of its own.
         OptionRange.Check(MaxConcurrency, 1, MaxCount);
@@ -172,8 +178,12 @@ public class ConsumerGroupOptions
         OptionRange.Check(MaxKeyRate ?? 1, 0.001, 1_000_000, nameof(MaxKeyRate));
         OptionRange.Check(MaxDeliveries, 1, int.MaxValue);
         OptionRange.CheckDefined(Durability);
-        OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));
         OptionRange.Check(MaxPending, 1, int.MaxValue);
+    }
+
+    private void ValidateTimes()
+    {
+        OptionRange.CheckTime(DeduplicationPeriod, TimeSpan.FromSeconds(1), TimeSpan.FromDays(366));
         OptionRange.CheckTime(
             HandlerTimeout ?? TimeSpan.FromHours(1), TimeSpan.FromMilliseconds(1), option: nameof(HandlerTimeout));
         OptionRange.CheckTime(BatchDelay, TimeSpan.Zero, TimeSpan.FromMinutes(1));

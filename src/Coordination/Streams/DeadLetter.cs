@@ -10,7 +10,13 @@ namespace AspireRedis.Coordination;
 /// <param name="At">The time when the event became a dead letter, by the server's clock.</param>
 /// <param name="Fields">The fields of the original entry.</param>
 public sealed record DeadLetter(
-    string Id, string Stream, string Group, string EntryId, string Reason, long Deliveries, DateTimeOffset At,
+    string Id,
+    string Stream,
+    string Group,
+    string EntryId,
+    string Reason,
+    long Deliveries,
+    DateTimeOffset At,
     IReadOnlyDictionary<string, string> Fields)
 {
     /// <summary>Gets the id of the trace that contains the last delivery; null if the event was not traced.</summary>

@@ -32,8 +32,22 @@ public sealed record DeadLetterFilter
 
     /// <summary>Returns whether a dead letter meets all conditions except those for its age.</summary>
     internal bool Matches(DeadLetter letter)
-        => (Groups.Count == 0 || Groups.Contains(letter.Group))
-            && (Reason is null || letter.Reason.Contains(Reason, StringComparison.OrdinalIgnoreCase))
-            && (EventType is null || letter.Fields.GetValueOrDefault(StreamFields.EventType) == EventType)
-            && (Search is null || Search(letter));
+    {
+        if (Groups.Count > 0 && !Groups.Contains(letter.Group))
+        {
+            return false;
+        }
+
+        if (Reason is not null && !letter.Reason.Contains(Reason, StringComparison.OrdinalIgnoreCase))
+        {
+            return false;
+        }
+
+        if (EventType is not null && letter.Fields.GetValueOrDefault(StreamFields.EventType) != EventType)
+        {
+            return false;
+        }
+
+        return Search is null || Search(letter);
+    }
 }

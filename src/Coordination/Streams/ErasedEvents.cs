@@ -16,7 +16,9 @@ internal sealed class ErasureSearch<TEvent>(EventType type, Func<TEvent, bool> p
     public long Found { get; private set; }
 
     public bool Matches(IReadOnlyDictionary<string, string> fields)
-        => Matches([.. fields.Select(field => new NameValueEntry(field.Key, field.Value))]);
+    {
+        return Matches([.. fields.Select(field => new NameValueEntry(field.Key, field.Value))]);
+    }
 
     public bool Matches(NameValueEntry[] fields)
     {

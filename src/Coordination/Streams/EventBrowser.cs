@@ -45,7 +45,8 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
     /// <summary>Returns the groups of a stream, and the numbers of its entries and dead letters.</summary>
     public async Task<(string[] Groups, long Length, long Dead)> DescribeAsync(
-        string stream, CancellationToken cancellationToken)
+        string stream,
+        CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
         var naming = parts.Select(part => RedisConsumerGroups.NamesAsync(deployment, part, cancellationToken));
@@ -69,7 +70,8 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     /// <returns>A row for each entry, so that the caller can limit the work. The event is null if it is not selected.</returns>
     /// <exception cref="ArgumentException">The cursor is invalid.</exception>
     public async IAsyncEnumerable<(StoredEvent? Event, string Cursor)> ReadAsync(
-        EventQuery query, [EnumeratorCancellation] CancellationToken cancellationToken)
+        EventQuery query,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(query.Stream, deployment, cancellationToken).ConfigureAwait(false);
         var (first, position) = Parse(query.Cursor, query.State);
@@ -89,12 +91,19 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
                 group = await FindGroupAsync(part, query.Group, cancellationToken).ConfigureAwait(false);
             }
 
-            while (await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false) is [_, ..] rows)
+            while (true)
             {
+                var rows = await ReadRowsAsync(query, part, group, position, cancellationToken).ConfigureAwait(false);
+                if (rows.Length == 0)
+                {
+                    break;
+                }
+
                 foreach (var row in rows)
                 {
                     position = row.Position;
-                    yield return (IsSelected(query, row.Event) ? row.Event : null, $"{number}/{position}");
+                    var selected = IsSelected(query, row.Event) ? row.Event : null;
+                    yield return (selected, $"{number}/{position}");
                 }
 
                 if (query.IsSingle)
@@ -107,17 +116,25 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
     /// <summary>Asks the instance that waits to retry an entry to retry it now. Returns false if the entry is not pending.</summary>
     public async Task<bool> RetryAsync(
-        StreamPart part, string group, string entryId, CancellationToken cancellationToken)
+        StreamPart part,
+        string group,
+        string entryId,
+        CancellationToken cancellationToken)
     {
-        if (await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false) is not { } info
-            || await ListPendingAsync(part, info, entryId, entryId, 1, cancellationToken).ConfigureAwait(false) is [])
+        if (await FindGroupAsync(part, group, cancellationToken).ConfigureAwait(false) is not { } info)
+        {
+            return false;
+        }
+
+        var pending = await ListPendingAsync(part, info, entryId, entryId, 1, cancellationToken).ConfigureAwait(false);
+        if (pending.Length == 0)
         {
             return false;
         }
 
         var channel = RedisChannel.Literal(StreamKeys.ChannelOf(part.Key));
-        await RunAsync(
-            part, database => database.PublishAsync(channel, WakeUps.RetryOf(group) + entryId), cancellationToken)
+        var message = WakeUps.RetryOf(group) + entryId;
+        await RunAsync(part, database => database.PublishAsync(channel, message), cancellationToken)
             .ConfigureAwait(false);
         return true;
     }
@@ -174,7 +191,12 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
 
     private static bool IsSelected(EventQuery query, StoredEvent? stored)
     {
-        if (stored is null || (query.Id is not null && !stored.Fields.Values.Contains(query.Id)))
+        if (stored is null)
+        {
+            return false;
+        }
+
+        if (query.Id is not null && !stored.Fields.Values.Contains(query.Id))
         {
             return false;
         }
@@ -184,15 +206,20 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private static StoredEvent EventOf(StreamPart part, StreamEntryReply entry)
-        => new(
+    {
+        return new(
             RedisDeadLetters.IdOf(part, entry.Id),
             StreamFields.AppendedAt(entry.Id),
             StreamFields.ToText(entry.Fields));
+    }
 
     private async Task<StreamGroupInfo?> FindGroupAsync(
-        StreamPart part, string? group, CancellationToken cancellationToken)
+        StreamPart part,
+        string? group,
+        CancellationToken cancellationToken)
     {
-        foreach (var info in await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false))
+        var groups = await RedisConsumerGroups.InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
+        foreach (var info in groups)
         {
             if (StreamKeys.GroupOf(info.Name) == group)
             {
@@ -204,7 +231,11 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<Row[]> ReadRowsAsync(
-        EventQuery query, StreamPart part, StreamGroupInfo? group, string? position, CancellationToken token)
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo? group,
+        string? position,
+        CancellationToken token)
     {
         var start = position is null || query.IsSingle ? position : $"({position}";
         switch (query.State)
@@ -233,11 +264,17 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
         }
 
         Task<StreamEntryReply[]> ReadRangeAsync(string key, string from, string to)
-            => RangeAsync(deployment, key, from, to, query.IsSingle ? 1 : MaxEntries, query.IsWhole, token);
+        {
+            return RangeAsync(deployment, key, from, to, query.IsSingle ? 1 : MaxEntries, query.IsWhole, token);
+        }
     }
 
     private async Task<Row[]> DoneAsync(
-        EventQuery query, StreamPart part, StreamGroupInfo group, StreamEntryReply[] entries, CancellationToken token)
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo group,
+        StreamEntryReply[] entries,
+        CancellationToken token)
     {
         HashSet<string> pending = [];
         if (entries.Length > 0 && group.PendingMessageCount > 0)
@@ -265,7 +302,11 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<Row> PendingAsync(
-        EventQuery query, StreamPart part, StreamGroupInfo group, RedisResult reply, CancellationToken token)
+        EventQuery query,
+        StreamPart part,
+        StreamGroupInfo group,
+        RedisResult reply,
+        CancellationToken token)
     {
         var id = (string)reply[0]!;
         var entries = await RangeAsync(deployment, part.Key, id, id, 1, query.IsWhole, token).ConfigureAwait(false);
@@ -286,7 +327,11 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<StoredEvent> WithFailureAsync(
-        StoredEvent stored, StreamPart part, string group, string entryId, CancellationToken token)
+        StoredEvent stored,
+        StreamPart part,
+        string group,
+        string entryId,
+        CancellationToken token)
     {
         var key = StreamKeys.FailureOf(part.Key, group, entryId);
         var failure = (string?)await RunAsync(part, database => database.StringGetAsync(key, Flags), token)
@@ -295,7 +340,12 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<RedisResult[]> ListPendingAsync(
-        StreamPart part, StreamGroupInfo group, string from, string to, int count, CancellationToken cancellationToken)
+        StreamPart part,
+        StreamGroupInfo group,
+        string from,
+        string to,
+        int count,
+        CancellationToken cancellationToken)
     {
         object[] arguments = [(RedisKey)part.Key, group.Name, from, to, count];
         var reply = await RunAsync(
@@ -305,22 +355,30 @@ internal sealed class EventBrowser(RedisDeployment deployment, EventTypes events
     }
 
     private async Task<Row[]> ScheduledAsync(
-        EventQuery query, StreamPart part, string? position, CancellationToken token)
+        EventQuery query,
+        StreamPart part,
+        string? position,
+        CancellationToken token)
     {
         var count = query.IsSingle ? 1 : MaxTimers;
         RedisValue[] arguments = [count, query.IsWhole, !query.IsSingle, .. position?.Split('/', 2) ?? []];
         var reply = await deployment.EvaluateAsync(s_scheduled, StreamKeys.ScheduleOf(part.Key), arguments, token)
             .ConfigureAwait(false);
-        return Array.ConvertAll(StreamEntryReply.ParseAll(reply), timer =>
+        return Array.ConvertAll(StreamEntryReply.ParseAll(reply), RowOf);
+
+        static Row RowOf(StreamEntryReply timer)
         {
             var dueAndId = timer.Id.Split('/', 2);
             var due = StreamFields.AppendedAt($"{dueAndId[0]}-0");
-            return new Row(timer.Id, new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields)));
-        });
+            var stored = new StoredEvent(dueAndId[1], due, StreamFields.ToText(timer.Fields));
+            return new Row(timer.Id, stored);
+        }
     }
 
     private Task<T> RunAsync<T>(StreamPart part, Func<IDatabase, Task<T>> command, CancellationToken cancellationToken)
-        => deployment.RunAsync(part.Key, command, repeatable: true, cancellationToken);
+    {
+        return deployment.RunAsync(part.Key, command, repeatable: true, cancellationToken);
+    }
 
     private sealed record Row(string Position, StoredEvent? Event);
 }

@@ -70,11 +70,14 @@ internal sealed class EventEncoding
         var ordered = json.Properties.Where(property => !property.IsExtensionData).OrderBy(property => property.Order);
         _properties = [.. ordered.Select(Describe)];
 
-        Property Describe(JsonPropertyInfo property) => new(
-            property.Name,
-            StreamFields.Raw(property.Name),
-            JsonEncodedText.Encode(property.Name, json.Options.Encoder),
-            FormOf(property.PropertyType));
+        Property Describe(JsonPropertyInfo property)
+        {
+            return new(
+                property.Name,
+                StreamFields.Raw(property.Name),
+                JsonEncodedText.Encode(property.Name, json.Options.Encoder),
+                FormOf(property.PropertyType));
+        }
     }
 
     /// <summary>Specifies how a property is written as text.</summary>
@@ -108,8 +111,8 @@ internal sealed class EventEncoding
             var index = IndexOf(ref reader, expected);
             expected = index + 1;
             reader.Read();
-            if (index >= 0
-                && fields.Count < maxCount && ReadableText(ref reader, json, _properties[index].Form) is { } text)
+            var mayBeReadable = index >= 0 && fields.Count < maxCount;
+            if (mayBeReadable && ReadableText(ref reader, json, _properties[index].Form) is { } text)
             {
                 fields.Add(_properties[index].Raw);
                 fields.Add(text);
@@ -137,17 +140,10 @@ internal sealed class EventEncoding
         {
             var (buffer, writer) = Rent();
             writer.WriteStartObject();
+
             // The properties in StreamFields.Json come first. The field may include the type discriminator of a derived type, which
             // System.Text.Json expects before all other properties.
-            if (StreamFields.Find(fields, StreamFields.RawJson) is { IsNull: false } json)
-            {
-                using var others = JsonDocument.Parse((ReadOnlyMemory<byte>)json);
-                foreach (var property in others.RootElement.EnumerateObject())
-                {
-                    property.WriteTo(writer);
-                }
-            }
-
+            WriteProperties(writer, StreamFields.Find(fields, StreamFields.RawJson));
             foreach (var property in _properties)
             {
                 WriteReadable(writer, property, StreamFields.Find(fields, property.Raw));
@@ -155,12 +151,29 @@ internal sealed class EventEncoding
 
             writer.WriteEndObject();
             writer.Flush();
-            return JsonSerializer.Deserialize(buffer.WrittenSpan, _json) ?? throw new StreamDecodeException($"'{_eventType}' is empty");
+            var value = JsonSerializer.Deserialize(buffer.WrittenSpan, _json);
+            return value ?? throw new StreamDecodeException($"'{_eventType}' is empty");
         }
-        catch (Exception e)
-            when (e is JsonException or FormatException or NotSupportedException or InvalidOperationException or ArgumentException)
+        catch (Exception e) when (IsInvalidData(e))
         {
             throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}");
+        }
+    }
+
+    private static bool IsInvalidData(Exception e)
+        => e is JsonException or FormatException or NotSupportedException or InvalidOperationException or ArgumentException;
+
+    private static void WriteProperties(Utf8JsonWriter writer, RedisValue json)
+    {
+        if (json.IsNull)
+        {
+            return;
+        }
+
+        using var document = JsonDocument.Parse((ReadOnlyMemory<byte>)json);
+        foreach (var property in document.RootElement.EnumerateObject())
+        {
+            property.WriteTo(writer);
         }
     }
 
@@ -221,8 +234,14 @@ internal sealed class EventEncoding
 
     /// <summary>Returns whether the text of a readable field represents a JSON string.</summary>
     private static bool IsString(Form form, ReadOnlySpan<byte> text)
-        => form == Form.Text
-        || (form == Form.NameOrNumber && !long.TryParse(text, NumberStyles.Integer, CultureInfo.InvariantCulture, out _));
+    {
+        if (form != Form.NameOrNumber)
+        {
+            return form == Form.Text;
+        }
+
+        return !long.TryParse(text, NumberStyles.Integer, CultureInfo.InvariantCulture, out _);
+    }
 
     /// <summary>
     /// Returns the index of the property in the contract, or -1. Comparing the UTF-8 text avoids allocating a string for the name.

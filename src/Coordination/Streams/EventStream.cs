@@ -16,7 +16,9 @@ internal sealed class EventStream
         }
 
         var isNumbered = partitions.Count > 1;
-        Parts = [.. Layout.Tags.Select((tag, number) => new StreamPart($"{name}:{tag}", name, isNumbered ? number : null))];
+        Parts = [.. Layout.Tags.Select(PartOf)];
+
+        StreamPart PartOf(string tag, int number) => new($"{name}:{tag}", name, isNumbered ? number : null);
     }
 
     public string Name { get; }

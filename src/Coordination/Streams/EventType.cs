@@ -13,7 +13,7 @@ internal sealed class EventType
     private readonly EventEncoding _encoding;
     private readonly Func<object, string?>? _partitionKeyOf;
     private readonly Func<object, string?>? _fairnessKeyOf;
-    private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier;
+    private readonly Dictionary<int, (EventEncoding Encoding, Func<object, object> Upcast)> _earlier = [];
 
     /// <exception cref="InvalidOperationException">An option is invalid.</exception>
     public EventType(Type type, EventOptions options, EventStream stream, JsonSerializerOptions json)
@@ -33,9 +33,11 @@ internal sealed class EventType
 
         _schema = new Schema(type, json);
         _encoding = new EventEncoding(Name, _schema.Json);
-        _earlier = options.Upcasts.ToDictionary(
-            earlier => earlier.Key,
-            earlier => (new EventEncoding(Name, new Schema(earlier.Value.Type, json).Json), earlier.Value.Upcast));
+        foreach (var (version, earlier) in options.Upcasts)
+        {
+            var schema = new Schema(earlier.Type, json);
+            _earlier[version] = (new EventEncoding(Name, schema.Json), earlier.Upcast);
+        }
     }
 
     public Type Type { get; }
@@ -53,12 +55,21 @@ internal sealed class EventType
 
     /// <summary>Returns the partition key of an event; null if the stream has no partitions.</summary>
     /// <exception cref="ArgumentException">The event's partition key is null.</exception>
-    public string? PartitionKeyOf(object value) => Stream.Layout.Partitions is null ? null
-        : _partitionKeyOf!(value) ?? throw new ArgumentException(
-            $"The PartitionKey of this {Type} is null.", nameof(value));
+    public string? PartitionKeyOf(object value)
+    {
+        if (Stream.Layout.Partitions is null)
+        {
+            return null;
+        }
+
+        var key = _partitionKeyOf!(value);
+        return key ?? throw new ArgumentException($"The PartitionKey of this {Type} is null.", nameof(value));
+    }
 
     public StreamPart PartOf(string? partitionKey)
-        => Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+    {
+        return Stream.Parts[partitionKey is null ? 0 : Stream.Layout.NumberOf(partitionKey)];
+    }
 
     /// <summary>Returns the alternating field names and values of an event's entry.</summary>
     /// <param name="value">The event.</param>
@@ -92,12 +103,16 @@ internal sealed class EventType
             return _encoding.Decode(fields);
         }
 
+        if (version.IsNull)
+        {
+            throw new StreamDecodeException(
+                $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it");
+        }
+
         var isNumber = version.TryParse(out int number);
         if (!isNumber || !_earlier.TryGetValue(number, out var earlier))
         {
-            throw new StreamDecodeException(version.IsNull
-                ? $"the entry has no field '{StreamFields.SchemaVersion}', so this library did not write it"
-                : $"unknown schema version '{version}' of '{Name}'")
+            throw new StreamDecodeException($"unknown schema version '{version}' of '{Name}'")
             {
                 IsNewerVersion = isNumber && number > Version,
             };
@@ -141,10 +156,19 @@ internal sealed class EventType
         fields.AddRange(StreamFields.RawFairnessKey, key);
         if (OrderingKeyOf is not null)
         {
-            // An ordering key can be long, or contain personal data.
-            var orderingKey = OrderingKeyOf(value);
-            var hash = orderingKey is null ? [] : SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey))[..9];
-            fields.AddRange(StreamFields.RawOrderingHash, Convert.ToBase64String(hash));
+            fields.AddRange(StreamFields.RawOrderingHash, HashOf(OrderingKeyOf(value)));
         }
+    }
+
+    // An ordering key can be long, or contain personal data.
+    private static string HashOf(string? orderingKey)
+    {
+        if (orderingKey is null)
+        {
+            return "";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(orderingKey));
+        return Convert.ToBase64String(hash[..9]);
     }
 }

@@ -65,7 +65,9 @@ internal sealed class EventTypes
     /// <summary>Returns the partitions of a stream.</summary>
     /// <exception cref="PartitionException">The stream has other partitions in Redis.</exception>
     public async Task<IReadOnlyList<StreamPart>> PartsOfAsync(
-        string stream, RedisDeployment deployment, CancellationToken cancellationToken)
+        string stream,
+        RedisDeployment deployment,
+        CancellationToken cancellationToken)
     {
         var found = StreamOf(stream);
         await found.Layout.EnsureAsync(deployment, store: false, cancellationToken).ConfigureAwait(false);
@@ -73,7 +75,9 @@ internal sealed class EventTypes
     }
 
     private static string StreamNameOf(Type type, EventOptions options)
-        => options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
+    {
+        return options.Stream ?? $"events:{TypeName.Of(type, options.Name)}";
+    }
 
     private EventType Add(Type type)
     {
@@ -92,10 +96,7 @@ internal sealed class EventTypes
             {
                 var options = _configured.GetValueOrDefault(declared) ?? new EventOptions();
                 added = new EventType(declared, options, StreamOf(declared, options), _json);
-                if (_types.Values.FirstOrDefault(other => other.Stream == added.Stream && other.Name == added.Name) is { } other)
-                {
-                    throw TypeName.Clash(added.Name, other.Type, declared);
-                }
+                ThrowIfNameIsTaken(added);
             }
 
             _types[declared] = added;
@@ -104,9 +105,19 @@ internal sealed class EventTypes
         }
     }
 
-    private EventStream StreamOf(Type type, EventOptions options)
+    private void ThrowIfNameIsTaken(EventType added)
     {
-        var name = StreamNameOf(type, options);
+        foreach (var other in _types.Values)
+        {
+            if (other.Stream == added.Stream && other.Name == added.Name)
+            {
+                throw TypeName.Clash(added.Name, other.Type, added.Type);
+            }
+        }
+    }
+
+    private static void ValidateStream(string name, Type type, EventOptions options)
+    {
         if (string.IsNullOrWhiteSpace(name) || (options.Partitions is not null && name.AsSpan().ContainsAny('{', '}')))
         {
             throw new InvalidOperationException(
@@ -118,9 +129,17 @@ internal sealed class EventTypes
             throw new InvalidOperationException(
                 $"The RetentionPeriod and DeadLetterRetentionPeriod of {type} must not be negative.");
         }
+    }
 
-        var sharing = _configured.Where(
-            other => StreamNameOf(other.Key, other.Value) == name).Select(other => other.Value).ToList();
+    private EventStream StreamOf(Type type, EventOptions options)
+    {
+        var name = StreamNameOf(type, options);
+        ValidateStream(name, type, options);
+
+        var sharing = _configured
+            .Where(other => StreamNameOf(other.Key, other.Value) == name)
+            .Select(other => other.Value)
+            .ToList();
         var isNamed = (options.Name ?? options.Stream) is not null;
         var stream = _streams.GetOrAdd(name, _ => new EventStream(name, options.Partitions, type, isNamed)
         {

@@ -38,8 +38,11 @@ public sealed class EventBatch<T>
         _batch = batch;
         Events = [.. batch.Deliveries.Select(EventOf)];
 
-        static BatchedEvent<T> EventOf(Delivery delivery) => new(
-            (T)delivery.Event!, delivery.Context with { Work = null });
+        static BatchedEvent<T> EventOf(Delivery delivery)
+        {
+            return new(
+                (T)delivery.Event!, delivery.Context with { Work = null });
+        }
     }
 
     /// <summary>Gets one or more events of one partition. Events with the same ordering key are in the order of their stream.</summary>
@@ -77,7 +80,9 @@ public sealed class EventBatch<T>
         Action<IRedisTransaction> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    {
+        return CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)

@@ -21,7 +21,9 @@ public interface IConsumerGroups
     /// <param name="group">The name of the group.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     Task<ConsumerGroupStatus?> DescribeAsync(
-        string stream, string group, CancellationToken cancellationToken = default);
+        string stream,
+        string group,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Creates a group before its first handler starts. From now on, the stream keeps all events for this group.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -30,7 +32,10 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the group was created; false if it already exists.</returns>
     Task<bool> CreateAsync(
-        string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a group. Stop its instances first, because a running instance creates the group again.</summary>
     /// <remarks>A later group with the same name starts afresh, in a new <see cref="EventContext.Epoch"/>.</remarks>
@@ -67,7 +72,10 @@ public interface IConsumerGroups
     /// The group does not exist. Or events were trimmed, and <paramref name="from"/> is not after the oldest one that remains.
     /// </exception>
     Task<long> RestartAsync(
-        string stream, string group, StartPosition from, CancellationToken cancellationToken = default);
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Returns the number of events that are scheduled for a stream, including overdue ones.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -80,7 +88,9 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
     Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream, int count = 100, CancellationToken cancellationToken = default);
+        string stream,
+        int count = 100,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Returns the fairness keys with the most unfinished events, and the paused keys. The largest comes first.</summary>
     /// <remarks>Only running instances sort events by key, so newer events are missing while the group is stopped.</remarks>
@@ -90,7 +100,10 @@ public interface IConsumerGroups
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The count is out of range.</exception>
     Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
-        string stream, string group, int count = 10, CancellationToken cancellationToken = default);
+        string stream,
+        string group,
+        int count = 10,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Stops a group from starting the events of a fairness key. Running handlers continue.</summary>
     /// <param name="stream">The name of the stream.</param>
@@ -111,7 +124,10 @@ public interface IConsumerGroups
     /// <returns>The number of skipped events, which is too low if a reply was lost.</returns>
     /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>
     Task<long> DeleteBacklogAsync(
-        string stream, string group, string key, CancellationToken cancellationToken = default);
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default);
 
     /// <summary>Deletes the matching events that every group has handled, for example those with the data of a customer.</summary>
     /// <remarks>
@@ -144,7 +160,13 @@ public interface IConsumerGroups
 /// The time since a consumer last requested events; null if no undelivered events are waiting, or if the group has no consumers.
 /// </param>
 public sealed record ConsumerGroupStatus(
-    string Stream, string Group, long? Lag, long Pending, TimeSpan? OldestPendingAge, long Consumers, long DeadLetters,
+    string Stream,
+    string Group,
+    long? Lag,
+    long Pending,
+    TimeSpan? OldestPendingAge,
+    long Consumers,
+    long DeadLetters,
     TimeSpan? SilentFor)
 {
     /// <summary>Gets a value indicating whether the group is paused.</summary>

@@ -23,7 +23,10 @@ public interface IDeadLetters
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentException">The cursor is invalid, or the count is out of range.</exception>
     Task<Page<DeadLetter>> ListAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = 100,
         CancellationToken cancellationToken = default);
 
     /// <summary>Counts the dead letters that match a filter.</summary>
@@ -38,7 +41,10 @@ public interface IDeadLetters
     /// <remarks>If a requeued event fails again, this call does not requeue it again, nor do calls with the returned cursor.</remarks>
     /// <inheritdoc cref="ListAsync"/>
     Task<DeadLetterBatch> RequeueAllAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = MaxPage,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = MaxPage,
         CancellationToken cancellationToken = default);
 
     /// <summary>Returns a dead letter, or null if it does not exist.</summary>

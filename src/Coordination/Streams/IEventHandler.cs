@@ -111,7 +111,9 @@ public sealed record EventContext(string EventId) : AttemptContext
         Func<IRedisTransaction, Task> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+    {
+        return Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
@@ -123,7 +125,9 @@ public sealed record EventContext(string EventId) : AttemptContext
         Action<IRedisTransaction> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    {
+        return CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)

@@ -34,7 +34,9 @@ internal sealed class ReadSize
     /// <param name="max">The maximum number of entries.</param>
     /// <param name="room">The total size that the entries should not exceed, in bytes.</param>
     public int CountToRead(int max, long room = MaxBytes)
-        => (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
+    {
+        return (int)Math.Clamp(room / Math.Max(_bytesPerEntry, LargestEntry), 1, max);
+    }
 
     /// <summary>Updates the expected size with the entries of a read.</summary>
     public void Learn(long bytes, int entries)

@@ -11,7 +11,10 @@ internal sealed partial class RedisConsumerGroups
     private static readonly RedisScript s_deleteBacklog = Load("delete-backlog");
 
     public async Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
-        string stream, string group, int count = 10, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        int count = 10,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         OptionRange.Check(count, 1, 1000);
@@ -27,21 +30,39 @@ internal sealed partial class RedisConsumerGroups
             var keys = StreamKeys.QueuesOf(part.Key, group, epoch);
             var rows = await deployment.EvaluateAsync(s_listKeys, keys, [group, count], cancellationToken)
                 .ConfigureAwait(false);
-            return ((RedisResult[])rows!).Select(
-                row => new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2])).Distinct();
+            HashSet<KeyBacklog> found = [];
+            foreach (var row in (RedisResult[])rows!)
+            {
+                found.Add(new KeyBacklog((string)row[0]!, (long)row[1], (bool)row[2]));
+            }
+
+            return found;
         }
     }
 
     public Task<bool> PauseKeyAsync(
-        string stream, string group, string key, CancellationToken cancellationToken = default)
-        => ChangeKeyAsync(stream, group, key, pause: true, cancellationToken);
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
+    {
+        return ChangeKeyAsync(stream, group, key, pause: true, cancellationToken);
+    }
 
     public Task<bool> ResumeKeyAsync(
-        string stream, string group, string key, CancellationToken cancellationToken = default)
-        => ChangeKeyAsync(stream, group, key, pause: false, cancellationToken);
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
+    {
+        return ChangeKeyAsync(stream, group, key, pause: false, cancellationToken);
+    }
 
     public async Task<long> DeleteBacklogAsync(
-        string stream, string group, string key, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         KeyBacklog.Validate(key);
@@ -53,7 +74,10 @@ internal sealed partial class RedisConsumerGroups
     }
 
     private async Task<long> DeleteBacklogAsync(
-        StreamPart part, string group, string key, CancellationToken cancellationToken)
+        StreamPart part,
+        string group,
+        string key,
+        CancellationToken cancellationToken)
     {
         var epoch = await EpochAsync(deployment, part, group, cancellationToken).ConfigureAwait(false);
         var durability = await defaults.ForAsync(part.Key, cancellationToken).ConfigureAwait(false);
@@ -83,7 +107,11 @@ internal sealed partial class RedisConsumerGroups
     }
 
     private async Task<bool> ChangeKeyAsync(
-        string stream, string group, string key, bool pause, CancellationToken cancellationToken)
+        string stream,
+        string group,
+        string key,
+        bool pause,
+        CancellationToken cancellationToken)
     {
         KeyBacklog.Validate(key);
         if (!await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false))

@@ -38,7 +38,9 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     public async Task<ConsumerGroupStatus?> DescribeAsync(
-        string stream, string group, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var parts = await InEachPartAsync(
@@ -49,7 +51,10 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     public async Task<bool> CreateAsync(
-        string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var created = await InEachPartAsync(
@@ -76,7 +81,9 @@ internal sealed partial class RedisConsumerGroups(
         return exists;
 
         Task<long> ResumeKeysAsync(StreamPart part)
-            => DeleteKeysAsync([StreamKeys.KeyHoldsOf(part.Key, group)], cancellationToken);
+        {
+            return DeleteKeysAsync([StreamKeys.KeyHoldsOf(part.Key, group)], cancellationToken);
+        }
     }
 
     public async Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
@@ -93,7 +100,10 @@ internal sealed partial class RedisConsumerGroups(
         => ChangeAsync(stream, group, "resume", cancellationToken);
 
     public async Task<long> RestartAsync(
-        string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default)
     {
         if (!await ExistsAsync(stream, group, cancellationToken).ConfigureAwait(false))
         {
@@ -131,7 +141,9 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     public async Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream, int count = 100, CancellationToken cancellationToken = default)
+        string stream,
+        int count = 100,
+        CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, 10_000);
         var timers = await InEachScheduleAsync(
@@ -143,7 +155,8 @@ internal sealed partial class RedisConsumerGroups(
         foreach (var timer in timers.SelectMany(ofPart => ofPart).OrderBy(timer => timer.Score).Take(count))
         {
             var name = timer.Element.ToString().Split(':', 2);
-            scheduled.Add(new(name[0], name[^1], DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score)));
+            var dueAt = DateTimeOffset.FromUnixTimeMilliseconds((long)timer.Score);
+            scheduled.Add(new ScheduledEvent(name[0], name[^1], dueAt));
         }
 
         return scheduled;
@@ -151,20 +164,28 @@ internal sealed partial class RedisConsumerGroups(
 
     /// <summary>Cancels a timer, or makes it due now. Returns false if the timer with this event id does not exist.</summary>
     public async Task<bool> ChangeTimerAsync(
-        string stream, string timer, string eventId, bool cancel, CancellationToken cancellationToken)
+        string stream,
+        string timer,
+        string eventId,
+        bool cancel,
+        CancellationToken cancellationToken)
     {
         var results = await InEachPartAsync(stream, ChangeTimerInAsync, cancellationToken).ConfigureAwait(false);
         return results.Contains(1);
 
-        Task<long> ChangeTimerInAsync(StreamPart part) => WriteAsync(
-            s_changeTimer,
-            StreamKeys.ScheduleOf(part.Key),
-            [timer, eventId, cancel, ChannelOf(part)],
-            cancellationToken);
+        Task<long> ChangeTimerInAsync(StreamPart part)
+        {
+            return WriteAsync(
+                s_changeTimer,
+                StreamKeys.ScheduleOf(part.Key),
+                [timer, eventId, cancel, ChannelOf(part)],
+                cancellationToken);
+        }
     }
 
     public async Task<ErasedEvents> EraseAsync<TEvent>(
-        Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+        Func<TEvent, bool> predicate,
+        CancellationToken cancellationToken = default)
         where TEvent : class
     {
         ArgumentNullException.ThrowIfNull(predicate);
@@ -184,16 +205,9 @@ internal sealed partial class RedisConsumerGroups(
                 .Chunk(100);
             await foreach (var chunk in chunks.ConfigureAwait(false))
             {
-                if (state != EventState.Waiting)
+                if (state == EventState.Waiting)
                 {
-                    continue;
-                }
-
-                foreach (var ids in chunk.GroupBy(cursor => cursor[0], cursor => cursor[1]))
-                {
-                    var key = type.Stream.Parts[int.Parse(ids.Key, CultureInfo.InvariantCulture)].Key;
-                    erased += await WriteAsync(s_erase, [key, StreamKeys.ErasedOf(key)], [.. ids], cancellationToken)
-                        .ConfigureAwait(false);
+                    erased += await EraseEntriesAsync(type.Stream, chunk, cancellationToken).ConfigureAwait(false);
                 }
             }
         }
@@ -203,9 +217,13 @@ internal sealed partial class RedisConsumerGroups(
 
     /// <summary>Returns the state of a group, or null if the group does not exist.</summary>
     public static async Task<ConsumerGroupStatus?> DescribeAsync(
-        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        string group,
+        CancellationToken cancellationToken)
     {
-        RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.DeadLettersOf(part.Key), StreamKeys.ScheduleOf(part.Key)[0]];
+        var dueTimes = StreamKeys.ScheduleOf(part.Key)[0];
+        RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.DeadLettersOf(part.Key), dueTimes];
         var reply = await deployment.EvaluateAsync(s_describe, keys, [group], cancellationToken).ConfigureAwait(false);
         if ((long[])reply! is not [var lag, var pending, var oldest, var consumers, var dead, var silence, var isPaused])
         {
@@ -221,14 +239,18 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     public static async Task<string[]> NamesAsync(
-        RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        CancellationToken cancellationToken)
     {
         var groups = await InfoAsync(deployment, part, cancellationToken).ConfigureAwait(false);
         return Array.ConvertAll(groups, group => StreamKeys.GroupOf(group.Name));
     }
 
     public static async Task<StreamGroupInfo[]> InfoAsync(
-        RedisDeployment deployment, StreamPart part, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        CancellationToken cancellationToken)
     {
         try
         {
@@ -258,7 +280,10 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     public static async Task<long> EpochAsync(
-        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        string group,
+        CancellationToken cancellationToken)
     {
         var key = StreamKeys.StateOf(part.Key, group);
         return (long)await deployment.RunAsync(
@@ -292,10 +317,29 @@ internal sealed partial class RedisConsumerGroups(
         };
     }
 
+    /// <summary>Deletes the handled entries at some cursors, each of which is a partition number and an entry id.</summary>
+    private async Task<long> EraseEntriesAsync(
+        EventStream stream,
+        string[][] cursors,
+        CancellationToken cancellationToken)
+    {
+        long erased = 0;
+        foreach (var ids in cursors.GroupBy(cursor => cursor[0], cursor => cursor[1]))
+        {
+            var part = stream.Parts[int.Parse(ids.Key, CultureInfo.InvariantCulture)];
+            RedisKey[] keys = [part.Key, StreamKeys.ErasedOf(part.Key)];
+            erased += await WriteAsync(s_erase, keys, [.. ids], cancellationToken).ConfigureAwait(false);
+        }
+
+        return erased;
+    }
+
     private string ChannelOf(StreamPart part) => deployment.ChannelPrefix + StreamKeys.ChannelOf(part.Key);
 
     private async Task<bool> ExistsAsync(string stream, string group, CancellationToken cancellationToken)
-        => await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
+    {
+        return await DescribeAsync(stream, group, cancellationToken).ConfigureAwait(false) is not null;
+    }
 
     /// <summary>Removes what a group has left unfinished, up to an epoch.</summary>
     private Task<long[]> AbandonAsync(string stream, string group, long epoch, CancellationToken cancellationToken)
@@ -313,11 +357,16 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     private Task<long> DeleteKeysAsync(RedisKey[] keys, CancellationToken cancellationToken)
-        => deployment.RunAsync(
+    {
+        return deployment.RunAsync(
             keys[0], database => database.KeyDeleteAsync(keys, Flags), repeatable: true, cancellationToken);
+    }
 
     private async Task<bool> ChangeAsync(
-        string stream, string group, string operation, CancellationToken cancellationToken)
+        string stream,
+        string group,
+        string operation,
+        CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
         var existed = await RunDurablyAsync(s_change.EvenIfFull, stream, group, [operation, ""], cancellationToken)
@@ -327,20 +376,28 @@ internal sealed partial class RedisConsumerGroups(
 
     /// <summary>Runs <c>change-group.lua</c> or <c>restart-group.lua</c> in each partition.</summary>
     private Task<long[]> RunDurablyAsync(
-        RedisScript script, string stream, string group, RedisValue[] arguments, CancellationToken cancellationToken)
+        RedisScript script,
+        string stream,
+        string group,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken)
     {
         return InEachPartAsync(stream, RunAsync, cancellationToken);
 
         Task<long> RunAsync(StreamPart part)
         {
-            RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key), StreamKeys.HoldOf(part.Key, group)];
+            var hold = StreamKeys.HoldOf(part.Key, group);
+            RedisKey[] keys = [.. KeysOf(part, group), StreamKeys.ErasedOf(part.Key), hold];
             return WriteAsync(script, keys, [group, .. arguments, ChannelOf(part)], cancellationToken);
         }
     }
 
     /// <summary>Runs a script, and waits for the replicas, so that a failover does not undo it.</summary>
     private async Task<long> WriteAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken)
     {
         var durability = await defaults.ForAsync(keys[0]!, cancellationToken).ConfigureAwait(false);
         return (long)await writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken)
@@ -348,7 +405,9 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     private Task<T[]> InEachScheduleAsync<T>(
-        string stream, Func<IDatabase, RedisKey, Task<T>> readAsync, CancellationToken cancellationToken)
+        string stream,
+        Func<IDatabase, RedisKey, Task<T>> readAsync,
+        CancellationToken cancellationToken)
     {
         return InEachPartAsync(stream, ReadAsync, cancellationToken);
 
@@ -360,7 +419,9 @@ internal sealed partial class RedisConsumerGroups(
     }
 
     private async Task<T[]> InEachPartAsync<T>(
-        string stream, Func<StreamPart, Task<T>> callAsync, CancellationToken cancellationToken)
+        string stream,
+        Func<StreamPart, Task<T>> callAsync,
+        CancellationToken cancellationToken)
     {
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
         return await Task.WhenAll(parts.Select(callAsync)).ConfigureAwait(false);

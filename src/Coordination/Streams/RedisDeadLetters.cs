@@ -17,7 +17,10 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     private static readonly RedisScript s_requeue = RedisScript.Load<RedisDeadLetters>("requeue");
 
     public async Task<Page<DeadLetter>> ListAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = 100,
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
@@ -37,28 +40,41 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
         DeadLetterFilter? filter = null,
         string? cursor = null,
         CancellationToken cancellationToken = default)
-        => ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
+    {
+        return ScanAsync(stream, filter, cursor, int.MaxValue, static _ => Task.FromResult(true), cancellationToken);
+    }
 
     public Task<DeadLetterBatch> RequeueAllAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = IDeadLetters.MaxPage,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = IDeadLetters.MaxPage,
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
         return ScanAsync(stream, filter, cursor, count, TryRequeueAsync, cancellationToken);
 
         async Task<bool> TryRequeueAsync(DeadLetter letter)
-            => await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
+        {
+            return await RequeueAsync(stream, letter.Id, cancellationToken).ConfigureAwait(false) is not null;
+        }
     }
 
     public Task<DeadLetterBatch> DeleteAllAsync(
-        string stream, DeadLetterFilter filter, string? cursor, int count, CancellationToken cancellationToken)
-        => ScanAsync(
+        string stream,
+        DeadLetterFilter filter,
+        string? cursor,
+        int count,
+        CancellationToken cancellationToken)
+    {
+        return ScanAsync(
             stream,
             filter,
             cursor,
             count,
             letter => DeleteAsync(stream, letter.Id, cancellationToken),
             cancellationToken);
+    }
 
     public async Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
     {
@@ -79,7 +95,10 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// <summary>Requeues a dead letter with changed fields. A null value removes its field.</summary>
     /// <returns>The id of the new stream entry, or null if the dead letter does not exist.</returns>
     public async Task<string?> RequeueAsync(
-        string stream, string id, IReadOnlyDictionary<string, string?> changes, CancellationToken cancellationToken)
+        string stream,
+        string id,
+        IReadOnlyDictionary<string, string?> changes,
+        CancellationToken cancellationToken)
     {
         if (await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false) is not { } found)
         {
@@ -129,7 +148,13 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     public async Task<bool> HasNamedWriteAsync(string stream, string id, CancellationToken cancellationToken)
     {
         var found = await LoadAsync(stream, id, cancellationToken).ConfigureAwait(false);
-        if (found is null || await MarksOfAsync(found, cancellationToken).ConfigureAwait(false) is not { } letterMarks)
+        if (found is null)
+        {
+            return false;
+        }
+
+        var letterMarks = await MarksOfAsync(found, cancellationToken).ConfigureAwait(false);
+        if (letterMarks is null)
         {
             return false;
         }
@@ -182,14 +207,20 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     }
 
     public static string IdOf(StreamPart part, string entryId)
-        => part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
+    {
+        return part.Number is { } number ? string.Create(CultureInfo.InvariantCulture, $"{entryId}@{number}") : entryId;
+    }
 
     private static RedisKey KeyOf(StreamPart part) => StreamKeys.DeadLettersOf(part.Key);
 
     private async Task<string?> RequeueAsync(
-        StreamPart part, RedisValue[] arguments, CancellationToken cancellationToken)
-        => (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], arguments, cancellationToken)
+        StreamPart part,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken)
+    {
+        return (string?)await deployment.EvaluateAsync(s_requeue, [KeyOf(part), part.Key], arguments, cancellationToken)
             .ConfigureAwait(false);
+    }
 
     private async Task<StoredLetter?> LoadAsync(string stream, string id, CancellationToken cancellationToken)
     {
@@ -220,7 +251,9 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
 
     /// <summary>Returns the partition and the entry id that an id from <see cref="IdOf"/> consists of; null if it is invalid.</summary>
     public async Task<(StreamPart Part, string EntryId)?> LocateAsync(
-        string stream, string id, CancellationToken cancellationToken)
+        string stream,
+        string id,
+        CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(id);
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
@@ -239,8 +272,13 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// A cursor consists of the last dead letter so far, and the newest one that its partition had when the scan reached it. Newer ones are
     /// skipped, because this scan may have requeued their events.
     /// </remarks>
-    private async Task<DeadLetterBatch> ScanAsync(string stream, DeadLetterFilter? filter, string? cursor, int limit,
-        Func<DeadLetter, Task<bool>> visitAsync, CancellationToken cancellationToken)
+    private async Task<DeadLetterBatch> ScanAsync(
+        string stream,
+        DeadLetterFilter? filter,
+        string? cursor,
+        int limit,
+        Func<DeadLetter, Task<bool>> visitAsync,
+        CancellationToken cancellationToken)
     {
         filter ??= new();
         var parts = await events.PartsOfAsync(stream, deployment, cancellationToken).ConfigureAwait(false);
@@ -257,7 +295,8 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
             var range = part == resumed?.Part
                 ? resumed
                 : await RangeOfAsync(part, filter, cancellationToken).ConfigureAwait(false);
-            await foreach (var letter in ReadAsync(part, range.After, range.Until, cancellationToken).ConfigureAwait(false))
+            var letters = ReadAsync(part, range.After, range.Until, cancellationToken);
+            await foreach (var letter in letters.ConfigureAwait(false))
             {
                 if (filter.Matches(letter) && await visitAsync(letter).ConfigureAwait(false))
                 {
@@ -288,7 +327,9 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     }
 
     private async Task<ScanRange> RangeOfAsync(
-        StreamPart part, DeadLetterFilter filter, CancellationToken cancellationToken)
+        StreamPart part,
+        DeadLetterFilter filter,
+        CancellationToken cancellationToken)
     {
         var after = "0-0";
         if (filter.YoungerThan is { } youngest)
@@ -316,19 +357,22 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     /// <summary>Returns the lowest id that an entry of this age can have. Redis generates the ids, so the server's clock applies.</summary>
     private async Task<string> IdBeforeAsync(StreamPart part, TimeSpan age, CancellationToken cancellationToken)
     {
-        var time = (long[])(await deployment.RunAsync(
+        var reply = await deployment.RunAsync(
             KeyOf(part),
             database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster),
             repeatable: true,
-            cancellationToken)
-            .ConfigureAwait(false))!;
+            cancellationToken).ConfigureAwait(false);
+        var time = (long[])reply!;
         var now = (time[0] * 1000) + (time[1] / 1000);
         return string.Create(CultureInfo.InvariantCulture, $"{Math.Max(0, now - (long)age.TotalMilliseconds)}-0");
     }
 
     /// <summary>Reads the dead letters in pages, from the one after <paramref name="after"/> up to <paramref name="until"/>.</summary>
     private async IAsyncEnumerable<DeadLetter> ReadAsync(
-        StreamPart part, string after, string until, [EnumeratorCancellation] CancellationToken cancellationToken)
+        StreamPart part,
+        string after,
+        string until,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         while (await RangeAsync(part, $"({after}", until, cancellationToken).ConfigureAwait(false) is [_, ..] page)
         {
@@ -344,9 +388,14 @@ internal sealed class RedisDeadLetters(RedisDeployment deployment, EventTypes ev
     }
 
     private Task<StreamEntryReply[]> RangeAsync(
-        StreamPart part, string from, string to, CancellationToken cancellationToken)
-        => EventBrowser.RangeAsync(
+        StreamPart part,
+        string from,
+        string to,
+        CancellationToken cancellationToken)
+    {
+        return EventBrowser.RangeAsync(
             deployment, KeyOf(part), from, to, EventBrowser.MaxEntries, isWhole: true, cancellationToken);
+    }
 
     private sealed record StoredLetter(StreamPart Part, StreamEntryReply Entry);
 

@@ -47,10 +47,12 @@ public readonly record struct StartPosition
     public override string ToString() => AfterId;
 
     private static StartPosition Before(ulong ms, ulong sequence)
-        => (ms, sequence) switch
+    {
+        return (ms, sequence) switch
         {
             (0, 0) => Beginning,
             (_, 0) => new(string.Create(CultureInfo.InvariantCulture, $"{ms - 1}-{ulong.MaxValue}")),
             _ => new(string.Create(CultureInfo.InvariantCulture, $"{ms}-{sequence - 1}")),
         };
+    }
 }

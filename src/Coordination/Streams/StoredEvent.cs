@@ -39,13 +39,16 @@ internal sealed record StoredEvent(string Id, DateTimeOffset At, IReadOnlyDictio
     public string? TraceId { get; init; }
         = Fields.GetValueOrDefault(StreamFields.TraceParent)?.Split('-').ElementAtOrDefault(1);
 
-    public static StoredEvent Of(DeadLetter letter) => new(letter.Id, letter.At, letter.Fields)
+    public static StoredEvent Of(DeadLetter letter)
     {
-        Group = letter.Group,
-        EntryId = letter.EntryId,
-        Deliveries = letter.Deliveries,
-        Error = letter.Reason,
-        StackTrace = letter.StackTrace,
-        TraceId = letter.TraceId,
-    };
+        return new(letter.Id, letter.At, letter.Fields)
+        {
+            Group = letter.Group,
+            EntryId = letter.EntryId,
+            Deliveries = letter.Deliveries,
+            Error = letter.Reason,
+            StackTrace = letter.StackTrace,
+            TraceId = letter.TraceId,
+        };
+    }
 }

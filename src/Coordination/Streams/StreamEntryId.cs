@@ -12,10 +12,13 @@ internal static class StreamEntryId
     internal static (ulong Ms, ulong Sequence) Parse(string entryId)
     {
         ArgumentNullException.ThrowIfNull(entryId);
-        return TryParse(entryId, out var ms, out var sequence)
-            ? (ms, sequence)
-            : throw new ArgumentException(
+        if (!TryParse(entryId, out var ms, out var sequence))
+        {
+            throw new ArgumentException(
                 $"'{entryId}' is not an entry id of the form MILLISECONDS-SEQUENCE.", nameof(entryId));
+        }
+
+        return (ms, sequence);
     }
 
     /// <summary>Returns the id without leading zeros.</summary>
@@ -28,7 +31,8 @@ internal static class StreamEntryId
 
     internal static bool TryParse(string? text, out ulong ms, out ulong sequence)
     {
-        ms = sequence = 0;
+        ms = 0;
+        sequence = 0;
         var dash = text?.IndexOf('-', StringComparison.Ordinal) ?? -1;
         return dash > 0
             && ulong.TryParse(text.AsSpan(0, dash), NumberStyles.None, CultureInfo.InvariantCulture, out ms)

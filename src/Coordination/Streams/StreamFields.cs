@@ -66,14 +66,20 @@ internal static class StreamFields
     private static readonly RedisValue s_rawHeaders = Raw(Headers);
 
     internal static void AddMetadata(
-        List<RedisValue> fields, string eventId, string eventType, int schemaVersion, DateTimeOffset at)
-        => fields.AddRange(
+        List<RedisValue> fields,
+        string eventId,
+        string eventType,
+        int schemaVersion,
+        DateTimeOffset at)
+    {
+        fields.AddRange(
         [
             RawEventId, eventId,
             RawEventType, eventType,
             RawSchemaVersion, schemaVersion,
             RawOccurredAt, at.UtcDateTime.ToString("O", CultureInfo.InvariantCulture),
         ]);
+    }
 
     internal static void AddHeaders(List<RedisValue> fields, IReadOnlyDictionary<string, string>? headers)
     {
@@ -103,8 +109,10 @@ internal static class StreamFields
     }
 
     internal static bool IsMetadata(string name)
-        => name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState
+    {
+        return name is EventId or EventType or SchemaVersion or OccurredAt or TraceParent or TraceState
             or Headers or OnlyFor or Json or Packed or FairnessKey or OrderingHash;
+    }
 
     internal static RedisValue Raw(string name) => Encoding.UTF8.GetBytes(name);
 
@@ -126,7 +134,9 @@ internal static class StreamFields
     /// have packed fields.
     /// </summary>
     internal static NameValueEntry[] Unpack(NameValueEntry[] fields)
-        => fields.Length > 0 && fields[0].Name == RawOnlyFor ? UnpackAny(fields) : fields;
+    {
+        return fields.Length > 0 && fields[0].Name == RawOnlyFor ? UnpackAny(fields) : fields;
+    }
 
     /// <inheritdoc cref="Unpack"/>
     internal static NameValueEntry[] UnpackAny(NameValueEntry[] fields)
@@ -164,14 +174,19 @@ internal static class StreamFields
         {
             var colon = rest.IndexOf((byte)':');
             if (colon < 0
-                || !int.TryParse(rest[..colon], NumberStyles.None, CultureInfo.InvariantCulture, out var length)
-                || rest.Length - colon - 1 <= length || rest[colon + 1 + length] != (byte)',')
+                || !int.TryParse(rest[..colon], NumberStyles.None, CultureInfo.InvariantCulture, out var length))
             {
                 return false;
             }
 
-            texts.Add(rest.Slice(colon + 1, length).ToArray());
-            rest = rest[(colon + length + 2)..];
+            rest = rest[(colon + 1)..];
+            if (rest.Length <= length || rest[length] != (byte)',')
+            {
+                return false;
+            }
+
+            texts.Add(rest[..length].ToArray());
+            rest = rest[(length + 1)..];
         }
 
         return texts.Count % 2 == 0;

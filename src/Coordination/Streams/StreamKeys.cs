@@ -58,7 +58,9 @@ internal static partial class StreamKeys
 
     /// <summary>The keys of the scripts that include <c>key-queues.lua</c>.</summary>
     public static RedisKey[] QueuesOf(string stream, string group, long epoch)
-        => [stream, .. DataOf(stream, NameOf(group, epoch)), KeyHoldsOf(stream, group), LargestOf(stream)];
+    {
+        return [stream, .. DataOf(stream, NameOf(group, epoch)), KeyHoldsOf(stream, group), LargestOf(stream)];
+    }
 
     /// <summary>The key with the last exception of an entry that waits for its retry. It expires by itself.</summary>
     public static string FailureOf(string stream, string group, string entryId)
@@ -72,12 +74,19 @@ internal static partial class StreamKeys
     /// <param name="eventName">The name of the event's type; null if the entry has none.</param>
     /// <param name="eventId">The id of the event.</param>
     public static MarkKeys MarksOf(
-        string name, string stream, string group, long epoch, string? eventName, string eventId)
-        => new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{Escape(eventName ?? "")}:{eventId}")
+        string name,
+        string stream,
+        string group,
+        long epoch,
+        string? eventName,
+        string eventId)
+    {
+        return new(HashTag.Of(stream), $"{name}:{Escape(group)}", $"{epoch}:{Escape(eventName ?? "")}:{eventId}")
         {
             Owner = "events",
             Generation = epoch,
         };
+    }
 
     /// <summary>The hash with the running instances of a group.</summary>
     public static string InstancesOf(string stream, string group) => $"{stream}:instances:{Escape(group)}";
@@ -102,7 +111,9 @@ internal static partial class StreamKeys
     public static string ChannelOf(string stream) => $"stream-wake:{stream}";
 
     private static string Escape(string name)
-        => name.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
+    {
+        return name.Replace("%", "%25", StringComparison.Ordinal).Replace(":", "%3A", StringComparison.Ordinal);
+    }
 
     [GeneratedRegex("#[0-9]+$")]
     private static partial Regex EpochSuffix();

@@ -70,7 +70,9 @@ internal sealed class StreamMaintenance(
         }
 
         void Log(Exception e, string stream)
-            => logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
+        {
+            logger.Log(level, "Maintenance of {Stream} failed and will be retried: {Reason}", stream, e.Message);
+        }
     }
 
     private async Task SampleAsync(EventStream stream, StreamPart part, CancellationToken stopping)
@@ -95,11 +97,14 @@ internal sealed class StreamMaintenance(
                 removed, part.Key, stream.RetentionPeriod);
         }
 
-        if (stream.DeadLetterRetentionPeriod is not { } period || part != stream.Parts[0])
+        if (stream.DeadLetterRetentionPeriod is { } period && part == stream.Parts[0])
         {
-            return;
+            await DeleteOldDeadLettersAsync(stream, period, stopping).ConfigureAwait(false);
         }
+    }
 
+    private async Task DeleteOldDeadLettersAsync(EventStream stream, TimeSpan period, CancellationToken stopping)
+    {
         // XTRIM would leave the marks of these events behind. This call covers all partitions.
         var letters = new RedisDeadLetters(deployment, events, marks);
         var filter = new DeadLetterFilter { OlderThan = period };

@@ -54,19 +54,31 @@ internal static class StreamMetrics
 
     static StreamMetrics()
     {
-        CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.lag",
-            () => Observe<long>(static s => s.Lag), "{message}",
+        var meter = CoordinationDiagnostics.Meter;
+        meter.CreateObservableGauge(
+            "redis.stream.lag",
+            () => Observe<long>(static status => status.Lag),
+            "{message}",
             "Entries not delivered to the group yet. Absent while Redis does not know the number.");
-        CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.pending",
-            () => Observe<long>(static s => s.Pending), "{message}", "Entries delivered and not acknowledged.");
-        CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.oldest_pending.age",
-            () => Observe<double>(static s => s.OldestPendingAge?.TotalSeconds), "s",
+        meter.CreateObservableGauge(
+            "redis.stream.pending",
+            () => Observe<long>(static status => status.Pending),
+            "{message}",
+            "Entries delivered and not acknowledged.");
+        meter.CreateObservableGauge(
+            "redis.stream.oldest_pending.age",
+            () => Observe<double>(static status => status.OldestPendingAge?.TotalSeconds),
+            "s",
             "Time since the oldest pending entry was appended. Absent while none is pending.");
-        CoordinationDiagnostics.Meter.CreateObservableGauge("redis.stream.silence",
-            () => Observe<double>(static s => s.SilentFor?.TotalSeconds), "s",
+        meter.CreateObservableGauge(
+            "redis.stream.silence",
+            () => Observe<double>(static status => status.SilentFor?.TotalSeconds),
+            "s",
             "Time since a consumer of the group last requested new entries. Absent while all entries are delivered.");
-        CoordinationDiagnostics.Meter.CreateObservableGauge(
-            "redis.stream.dead_letters", ObserveDeadLetters, "{message}",
+        meter.CreateObservableGauge(
+            "redis.stream.dead_letters",
+            ObserveDeadLetters,
+            "{message}",
             "Dead letters of the stream, for all groups.");
     }
 
@@ -116,7 +128,10 @@ internal static class StreamMetrics
 
     /// <summary>Samples the state of a group. The gauges report it until <see cref="Forget"/> is called.</summary>
     public static async Task SampleAsync(
-        RedisDeployment deployment, StreamPart part, string group, CancellationToken cancellationToken)
+        RedisDeployment deployment,
+        StreamPart part,
+        string group,
+        CancellationToken cancellationToken)
     {
         var status = await RedisConsumerGroups.DescribeAsync(deployment, part, group, cancellationToken)
             .ConfigureAwait(false);
@@ -129,8 +144,13 @@ internal static class StreamMetrics
     public static void Forget(StreamPart part, string group) => s_groups.TryRemove((part, group), out _);
 
     private static IEnumerable<Measurement<long>> ObserveDeadLetters()
-        => s_groups.GroupBy(g => g.Key.Part)
-            .Select(groups => new Measurement<long>(groups.Max(g => g.Value.DeadLetters), Tags(groups.Key)));
+    {
+        foreach (var ofPart in s_groups.GroupBy(sample => sample.Key.Part))
+        {
+            var count = ofPart.Max(sample => sample.Value.DeadLetters);
+            yield return new Measurement<long>(count, Tags(ofPart.Key));
+        }
+    }
 
     private static IEnumerable<Measurement<TValue>> Observe<TValue>(Func<ConsumerGroupStatus, TValue?> value)
         where TValue : struct

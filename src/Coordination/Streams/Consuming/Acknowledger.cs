@@ -51,17 +51,7 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                     batch.Add(entry);
                 }
 
-                while (!await TryAcknowledgeAsync(batch, closed).ConfigureAwait(false))
-                {
-                    await Task.Delay(s_retryPause, group.Clock, closed).ConfigureAwait(false);
-                }
-
-                inFlight.Remove(batch);
-                for (var i = 0; i < batch.Count; i++)
-                {
-                    group.Signal(ConsumerSignal.Acknowledged);
-                }
-
+                await FinishAsync(batch, closed).ConfigureAwait(false);
                 batch.Clear();
             }
         }
@@ -72,6 +62,20 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
                 "Group {Group} of {Stream} stopped before Redis had confirmed its last acknowledgements. "
                 + "These entries may be redelivered.",
                 group.Options.Group, group.Stream);
+        }
+    }
+
+    private async Task FinishAsync(List<InFlightEntry> batch, CancellationToken closed)
+    {
+        while (!await TryAcknowledgeAsync(batch, closed).ConfigureAwait(false))
+        {
+            await Task.Delay(s_retryPause, group.Clock, closed).ConfigureAwait(false);
+        }
+
+        inFlight.Remove(batch);
+        for (var i = 0; i < batch.Count; i++)
+        {
+            group.Signal(ConsumerSignal.Acknowledged);
         }
     }
 
@@ -114,18 +118,34 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
     /// <summary>Acknowledges entries, and starts the deduplication period of their <see cref="Marks"/>.</summary>
     private Task AcknowledgeAsync(List<InFlightEntry> entries, DedicatedConnection commands)
     {
-        RedisValue[] ids = [.. entries.Select(entry => entry.Id)];
-        var marks = entries.Select(entry => entry.Marks).OfType<MarkKeys>().ToList();
-        var mayHaveAttempts = entries.Exists(entry => entry.FirstRead is null);
-        if (marks.Count == 0 && !mayHaveAttempts && group.Fence is null && !group.Options.DeleteHandled)
+        List<RedisValue> ids = [];
+        List<MarkKeys> marks = [];
+        foreach (var entry in entries)
         {
-            return commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, ids);
+            ids.Add(entry.Id);
+            if (entry.Marks is not null)
+            {
+                marks.Add(entry.Marks);
+            }
         }
 
-        RedisKey[] markKeys = marks.Count == 0 ? [] : [marks[0].UnfinishedKey, .. marks.Select(mark => mark.HomeKey)];
+        var mayHaveAttempts = entries.Exists(entry => entry.FirstRead is null);
+        var needsScript = mayHaveAttempts || group.Fence is not null || group.Options.DeleteHandled;
+        if (marks.Count == 0 && !needsScript)
+        {
+            return commands.Database.StreamAcknowledgeAsync(group.Stream, group.Name, [.. ids]);
+        }
+
+        List<RedisKey> keys = [.. group.Keys];
+        if (marks.Count > 0)
+        {
+            keys.Add(marks[0].UnfinishedKey);
+            keys.AddRange(marks.Select(mark => (RedisKey)mark.HomeKey));
+        }
+
         var script = group.Options.DeleteHandled ? s_acknowledgeAndDelete : s_acknowledge;
         var period = (long)group.Options.DeduplicationPeriod.TotalMilliseconds;
-        return group.EvaluateAsync(commands, script, [.. group.Keys, .. markKeys], [group.Name, .. ids, period]);
+        return group.EvaluateAsync(commands, script, [.. keys], [group.Name, .. ids, period]);
     }
 
     /// <summary>Verifies entries before they are acknowledged, unless they were read through this connection.</summary>
@@ -142,8 +162,14 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             return;
         }
 
-        var ids = unverified.SelectMany(entry => new RedisValue[] { entry.Id, entry.EventIdIn(group.Stream) });
-        var verifying = group.EvaluateAsync(commands, s_verify, group.Keys, [group.Name, .. ids]);
+        List<RedisValue> arguments = [group.Name];
+        foreach (var entry in unverified)
+        {
+            arguments.Add(entry.Id);
+            arguments.Add(entry.EventIdIn(group.Stream));
+        }
+
+        var verifying = group.EvaluateAsync(commands, s_verify, group.Keys, [.. arguments]);
         var results = (long[])(await verifying.WaitAsync(closed).ConfigureAwait(false))!;
 
         List<string> lost = [];
@@ -160,13 +186,20 @@ internal sealed class Acknowledger(GroupContext group, InFlightEntries inFlight)
             }
         }
 
-        if (lost.Count > 0)
+        ReportLost(lost);
+    }
+
+    private void ReportLost(List<string> ids)
+    {
+        if (ids.Count == 0)
         {
-            StreamMetrics.LostInFailover.Add(lost.Count, group.Tags);
-            group.Logger.LogWarning(
-                "{Count} entries that group {Group} has handled are missing from {Stream} on this primary. "
-                + "They were trimmed, or lost in a failover: {EntryIds}",
-                lost.Count, group.Options.Group, group.Stream, string.Join(' ', lost));
+            return;
         }
+
+        StreamMetrics.LostInFailover.Add(ids.Count, group.Tags);
+        group.Logger.LogWarning(
+            "{Count} entries that group {Group} has handled are missing from {Stream} on this primary. "
+            + "They were trimmed, or lost in a failover: {EntryIds}",
+            ids.Count, group.Options.Group, group.Stream, string.Join(' ', ids));
     }
 }

@@ -20,16 +20,26 @@ internal sealed class AttemptStore(GroupContext group)
     /// <summary>Stores the attempts of an entry, so that the next instance knows them if this process crashes.</summary>
     /// <returns>false if they could not be stored, or if the entry is no longer assigned to this instance.</returns>
     public async ValueTask<bool> TrySaveAsync(
-        InFlightEntry entry, EntryAttempts attempts, Exception? failure = null, TimeSpan delay = default)
+        InFlightEntry entry,
+        EntryAttempts attempts,
+        Exception? failure = null,
+        TimeSpan delay = default)
     {
         var untilRetry = delay > group.Options.MaxRetryDelay ? delay : group.Options.MaxRetryDelay;
-        RedisKey[] keys = [.. group.Keys, StreamKeys.FailureOf(group.Stream, group.Options.Group, entry.Id)];
+        var failureLifetime = untilRetry + s_failureGrace;
+        var failureKey = StreamKeys.FailureOf(group.Stream, group.Options.Group, entry.Id);
+        RedisKey[] keys = [.. group.Keys, failureKey];
         try
         {
             RedisValue[] arguments =
             [
-                group.Name, group.Consumer, entry.Id, entry.EventIdIn(group.Stream), attempts.ToRecord(),
-                DeliveryRules.Describe(failure, MaxStackTrace), (long)(untilRetry + s_failureGrace).TotalMilliseconds,
+                group.Name,
+                group.Consumer,
+                entry.Id,
+                entry.EventIdIn(group.Stream),
+                attempts.ToRecord(),
+                DeliveryRules.Describe(failure, MaxStackTrace),
+                (long)failureLifetime.TotalMilliseconds,
             ];
             return (bool)await group.EvaluateAsync(s_save, keys, arguments).ConfigureAwait(false);
         }
@@ -51,28 +61,38 @@ internal sealed class AttemptStore(GroupContext group)
     public async Task DeadLetterAsync(InFlightEntry entry, GiveUpReason reason)
     {
         var deadLetters = StreamKeys.DeadLettersOf(group.Stream);
-        var traceId = (Activity.Current?.Context ?? HandlerTelemetry.ProducerOf(entry)).TraceId;
+        var trace = Activity.Current?.Context ?? HandlerTelemetry.ProducerOf(entry);
+        var traceId = trace.TraceId == default ? "" : trace.TraceId.ToString();
+        RedisKey[] keys = [.. group.Keys, deadLetters];
         RedisValue[] arguments =
         [
-            group.Name, entry.Id, entry.EventIdIn(group.Stream), reason.Text, reason.Deliveries,
-            traceId == default ? "" : traceId.ToString(), reason.StackTrace, group.Options.Group,
+            group.Name,
+            entry.Id,
+            entry.EventIdIn(group.Stream),
+            reason.Text,
+            reason.Deliveries,
+            traceId,
+            reason.StackTrace,
+            group.Options.Group,
         ];
 
-        // There is nothing to move if the entry was acknowledged or trimmed, or if another event now has its id.
-        if ((bool)await group.EvaluateAsync(s_deadLetter, [.. group.Keys, deadLetters], arguments).ConfigureAwait(false))
+        var isMoved = (bool)await group.EvaluateAsync(s_deadLetter, keys, arguments).ConfigureAwait(false);
+        if (!isMoved)
         {
-            StreamMetrics.DeadLettered.Add(1, group.Tags);
-            group.Logger.LogError(
-                "Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}.",
-                entry.Id, group.Stream, deadLetters, reason.Text);
+            // The entry was acknowledged or trimmed, or another event now has its id.
+            return;
         }
+
+        StreamMetrics.DeadLettered.Add(1, group.Tags);
+        group.Logger.LogError(
+            "Entry {EntryId} of {Stream} was moved to {DeadLetters}: {Reason}.",
+            entry.Id, group.Stream, deadLetters, reason.Text);
     }
 
     /// <summary>Leaves entries to other instances, which claim them once they are idle. This delivery is not counted.</summary>
     public ValueTask<RedisResult> ReleaseAsync(RedisValue[] ids, TimeSpan idle, CancellationToken cancellationToken)
-        => group.EvaluateAsync(
-            s_release,
-            group.Keys,
-            [group.Name, group.Consumer, (long)idle.TotalMilliseconds, .. ids],
-            cancellationToken);
+    {
+        RedisValue[] arguments = [group.Name, group.Consumer, (long)idle.TotalMilliseconds, .. ids];
+        return group.EvaluateAsync(s_release, group.Keys, arguments, cancellationToken);
+    }
 }

@@ -20,7 +20,9 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
     /// <param name="callAsync">Calls a handler within the group's timeout.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public static async Task<bool> RunAsync(
-        List<Delivery> all, EventRoute route, Func<Func<Delivery, CancellationToken, Task>, Delivery, Task> callAsync,
+        List<Delivery> all,
+        EventRoute route,
+        Func<Func<Delivery, CancellationToken, Task>, Delivery, Task> callAsync,
         CancellationToken cancellationToken)
     {
         var distinct = all.DistinctBy(delivery => delivery.Context.EventId).ToList();
@@ -63,7 +65,9 @@ internal sealed class BatchDelivery(IReadOnlyList<Delivery> deliveries)
 
     /// <inheritdoc cref="EventBatch{T}.CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public async Task<bool> CommitAsync(
-        Func<IRedisTransaction, Task> function, TransactionOptions? options, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
         _hasTriedToCommit = true;
         // A partition that is recorded for the whole batch could be the wrong one for an event that is then retried by itself.

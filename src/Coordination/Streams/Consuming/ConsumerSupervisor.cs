@@ -51,7 +51,9 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
     }
 
     private Task SampleAsync(CancellationToken cancellationToken)
-        => StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, cancellationToken);
+    {
+        return StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, cancellationToken);
+    }
 
     /// <summary>Runs a pipeline for one epoch, until the state of the group changes or the reader ends.</summary>
     private async Task ConsumeAsync(GroupContext inEpoch, CancellationToken stopping)
@@ -114,7 +116,9 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         return isPaused ? null : (long)state[1];
 
         Task<T> ReadAsync<T>(Func<IDatabase, Task<T>> command)
-            => group.Deployment.RunAsync(_key, command, repeatable: true, cancellationToken);
+        {
+            return group.Deployment.RunAsync(_key, command, repeatable: true, cancellationToken);
+        }
     }
 
     private void LogChange(long? running, long? wanted)

@@ -62,7 +62,12 @@ internal sealed class Delivery : UnitOfWork
         Action<TimeoutException>? onOverdue,
         CancellationToken drained)
     {
-        return _options.HandlerTimeout is { } limit ? CallWithinAsync(limit) : RunAsync(handlerAsync, drained);
+        if (_options.HandlerTimeout is { } timeLimit)
+        {
+            return CallWithinAsync(timeLimit);
+        }
+
+        return RunAsync(handlerAsync, drained);
 
         async Task CallWithinAsync(TimeSpan limit)
         {
@@ -83,7 +88,8 @@ internal sealed class Delivery : UnitOfWork
 
     /// <summary>Calls the handler, unless an earlier delivery has finished the event.</summary>
     private async Task RunAsync(
-        Func<Delivery, CancellationToken, Task> handlerAsync, CancellationToken cancellationToken)
+        Func<Delivery, CancellationToken, Task> handlerAsync,
+        CancellationToken cancellationToken)
     {
         if (IsRepeated && !IsGivingUp && await TryResumeAsync(cancellationToken).ConfigureAwait(false))
         {

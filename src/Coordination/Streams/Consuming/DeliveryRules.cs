@@ -14,7 +14,10 @@ internal static class DeliveryRules
     /// <param name="failure">The exception.</param>
     /// <param name="isCancelled">true if the consumer has cancelled the handler.</param>
     public static DeliveryDecision Decide(
-        this ConsumerGroupOptions options, EntryAttempts attempts, Exception failure, bool isCancelled)
+        this ConsumerGroupOptions options,
+        EntryAttempts attempts,
+        Exception failure,
+        bool isCancelled)
     {
         if (isCancelled)
         {
@@ -31,13 +34,22 @@ internal static class DeliveryRules
             return options.AfterOutage(attempts, failure);
         }
 
+        return options.AfterFailure(attempts, failure);
+    }
+
+    /// <summary>Returns the decision for an exception that counts against the event.</summary>
+    private static DeliveryDecision AfterFailure(
+        this ConsumerGroupOptions options,
+        EntryAttempts attempts,
+        Exception failure)
+    {
         var failures = attempts.Failures + 1;
         var isPermanent = failure is PermanentFailureException;
         if (!isPermanent && failures < options.MaxDeliveries)
         {
             var failed = attempts.End() with { Failures = failures };
-            return new DeliveryDecision(
-                EntryOutcome.Failed, failed, options.RetryDelayAfter(attempts.Failures), failure);
+            var delay = options.RetryDelayAfter(attempts.Failures);
+            return new DeliveryDecision(EntryOutcome.Failed, failed, delay, failure);
         }
 
         var error = $"{failure.GetType().Name}: {failure.Message}";
@@ -53,7 +65,9 @@ internal static class DeliveryRules
 
     /// <summary>Returns the decision for a delivery that an outage has interrupted.</summary>
     public static DeliveryDecision AfterOutage(
-        this ConsumerGroupOptions options, EntryAttempts attempts, Exception? failure)
+        this ConsumerGroupOptions options,
+        EntryAttempts attempts,
+        Exception? failure)
     {
         var delay = options.RetryDelayAfter(Math.Min(attempts.Interruptions, MaxOutageDoublings));
         var interrupted = attempts.End() with { Interruptions = attempts.Interruptions + 1 };
@@ -86,7 +100,10 @@ internal static class DeliveryRules
 /// <param name="Delay">The longest time before the retry.</param>
 /// <param name="Failure">The exception that operators see while the entry waits for its retry; null if there is none.</param>
 internal readonly record struct DeliveryDecision(
-    EntryOutcome Outcome, EntryAttempts Attempts, TimeSpan Delay = default, Exception? Failure = null)
+    EntryOutcome Outcome,
+    EntryAttempts Attempts,
+    TimeSpan Delay = default,
+    Exception? Failure = null)
 {
     /// <summary>Gets a value indicating whether the exception counts against the event.</summary>
     public bool BlamesEvent => Outcome is EntryOutcome.Failed or EntryOutcome.GivenUp or EntryOutcome.DeadLettered;
@@ -98,5 +115,13 @@ internal readonly record struct DeliveryDecision(
 
     /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
     public TimeSpan DelayWithJitter()
-        => Outcome == EntryOutcome.Deferred ? Delay : Delay * (1 - (Random.Shared.NextDouble() / 2));
+    {
+        if (Outcome == EntryOutcome.Deferred)
+        {
+            return Delay;
+        }
+
+        var jitter = Random.Shared.NextDouble() / 2;
+        return Delay * (1 - jitter);
+    }
 }

@@ -45,13 +45,25 @@ internal sealed class Dispatcher(
             return default;
         }
 
-        var batches = BatchQueueOf(entry);
-        return batches?.AddAsync(entry, cancellationToken) ?? _ready.Writer.WriteAsync(entry, cancellationToken);
+        if (BatchQueueOf(entry) is { } batches)
+        {
+            return batches.AddAsync(entry, cancellationToken);
+        }
+
+        return _ready.Writer.WriteAsync(entry, cancellationToken);
     }
 
     /// <summary>Ends the turn of an entry that is no longer in flight, and queues the next entry with its key.</summary>
     public ValueTask EndTurnAsync(InFlightEntry entry, CancellationToken cancellationToken)
-        => _order.PassTurn(entry) is { } next ? AddAsync(next, cancellationToken) : default;
+    {
+        var next = _order.PassTurn(entry);
+        if (next is null)
+        {
+            return default;
+        }
+
+        return AddAsync(next, cancellationToken);
+    }
 
     /// <summary>Marks the queue as complete. The workers finish the entries that they have started, and then end.</summary>
     public void Complete()
@@ -79,27 +91,38 @@ internal sealed class Dispatcher(
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         await foreach (var entry in _ready.Reader.ReadAllAsync(CancellationToken.None).ConfigureAwait(false))
         {
-            var next = entry;
-            while (next is not null)
+            await HandleKeyAsync(entry, stopping, drained).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Handles an entry, and then the entries that are parked behind it.</summary>
+    private async ValueTask HandleKeyAsync(InFlightEntry first, CancellationToken stopping, CancellationToken drained)
+    {
+        var next = first;
+        while (next is not null)
+        {
+            if (!next.IsLoaded)
             {
-                if (!next.IsLoaded)
-                {
-                    await _order.LoadAsync(next, stopping).ConfigureAwait(false);
-                }
+                await _order.LoadAsync(next, stopping).ConfigureAwait(false);
+            }
 
-                if (TryQueueForBatch(next) || !await TryStartHandlerAsync(stopping).ConfigureAwait(false))
-                {
-                    break;
-                }
+            if (TryQueueForBatch(next))
+            {
+                return;
+            }
 
-                try
-                {
-                    next = await HandleAsync(next, stopping, drained).ConfigureAwait(false);
-                }
-                finally
-                {
-                    group.Handlers.Release();
-                }
+            if (!await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+            {
+                return;
+            }
+
+            try
+            {
+                next = await HandleAsync(next, stopping, drained).ConfigureAwait(false);
+            }
+            finally
+            {
+                group.Handlers.Release();
             }
         }
     }
@@ -108,9 +131,13 @@ internal sealed class Dispatcher(
     private async Task WorkOnBatchesAsync(BatchQueue queue, CancellationToken stopping, CancellationToken drained)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        while (await queue.WaitAsync().ConfigureAwait(false)
-            && await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+        while (await queue.WaitAsync().ConfigureAwait(false))
         {
+            if (!await TryStartHandlerAsync(stopping).ConfigureAwait(false))
+            {
+                return;
+            }
+
             List<InFlightEntry> successors;
             try
             {
@@ -121,8 +148,13 @@ internal sealed class Dispatcher(
                 group.Handlers.Release();
             }
 
-            foreach (var entry in successors.Where(entry => !TryQueueForBatch(entry)))
+            foreach (var entry in successors)
             {
+                if (TryQueueForBatch(entry))
+                {
+                    continue;
+                }
+
                 // This fails only if the consumer is stopping. It then releases the entry.
                 var queuing = _ready.Writer.WriteAsync(entry, stopping).AsTask();
                 await queuing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -133,7 +165,9 @@ internal sealed class Dispatcher(
     /// <summary>Handles the waiting entries together or, if that fails, one at a time.</summary>
     /// <returns>The next entry of each key.</returns>
     private async Task<List<InFlightEntry>> HandleBatchAsync(
-        BatchQueue queue, CancellationToken stopping, CancellationToken drained)
+        BatchQueue queue,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         List<InFlightEntry> batch = [];
         List<InFlightEntry> firstOfEachKey = [];
@@ -168,7 +202,9 @@ internal sealed class Dispatcher(
     }
 
     private async Task<bool> TryHandleTogetherAsync(
-        List<InFlightEntry> batch, CancellationToken stopping, CancellationToken drained)
+        List<InFlightEntry> batch,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         foreach (var entry in batch)
         {
@@ -199,15 +235,25 @@ internal sealed class Dispatcher(
 
     private BatchQueue? BatchQueueOf(InFlightEntry entry)
     {
-        var route = _batchQueues.Count > 0 ? processor.Routes.BatchRouteOf(entry) : null;
+        if (_batchQueues.Count == 0)
+        {
+            return null;
+        }
+
+        var route = processor.Routes.BatchRouteOf(entry);
         return route is null ? null : _batchQueues[route.EventName];
     }
 
     private bool TryQueueForBatch(InFlightEntry entry)
     {
         var queue = BatchQueueOf(entry);
-        queue?.AddParked(entry);
-        return queue is not null;
+        if (queue is null)
+        {
+            return false;
+        }
+
+        queue.AddParked(entry);
+        return true;
     }
 
     /// <summary>Waits until the instance may run one more handler. Returns false if the consumer is stopping.</summary>
@@ -221,7 +267,9 @@ internal sealed class Dispatcher(
     /// <summary>Handles one entry.</summary>
     /// <returns>The next entry with the same key; null if there is none, or if this entry must be retried first.</returns>
     private async ValueTask<InFlightEntry?> HandleAsync(
-        InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
+        InFlightEntry entry,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         entry.State = EntryState.Running;
         inFlight.EndWait(entry);

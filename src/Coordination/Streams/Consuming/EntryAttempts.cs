@@ -43,10 +43,14 @@ internal sealed record EntryAttempts
     /// <summary>Combines the delivery count of Redis with the stored record, which is null if there is none.</summary>
     public static EntryAttempts Parse(long deliveries, RedisValue record)
     {
+        if (record.IsNull)
+        {
+            return First with { Deliveries = deliveries };
+        }
+
         try
         {
-            var stored = record.IsNull ? null : JsonSerializer.Deserialize(
-                (byte[])record!, AttemptsJson.Default.EntryAttempts);
+            var stored = JsonSerializer.Deserialize((byte[])record!, AttemptsJson.Default.EntryAttempts);
             return (stored ?? First) with { Deliveries = deliveries };
         }
         catch (JsonException)
@@ -62,12 +66,15 @@ internal sealed record EntryAttempts
     public EntryAttempts End() => this with { Ended = Ended + 1 };
 
     /// <summary>Starts afresh for the give-up handler, whose first call belongs to the current delivery.</summary>
-    public EntryAttempts GiveUp(string reason, Exception? cause) => new()
+    public EntryAttempts GiveUp(string reason, Exception? cause)
     {
-        Deliveries = Deliveries,
-        Ended = Deliveries - 1,
-        GivenUp = new GiveUpReason(reason, DeliveryRules.Describe(cause, GiveUpReason.MaxStackTrace), Counted),
-    };
+        return new()
+        {
+            Deliveries = Deliveries,
+            Ended = Deliveries - 1,
+            GivenUp = new GiveUpReason(reason, DeliveryRules.Describe(cause, GiveUpReason.MaxStackTrace), Counted),
+        };
+    }
 
     /// <summary>Returns the attempts of the next delivery. Redis may have missed the end of this one in an outage.</summary>
     public EntryAttempts ContinueWith(EntryAttempts stored)

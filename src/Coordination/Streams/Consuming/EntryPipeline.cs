@@ -38,9 +38,14 @@ internal sealed class EntryPipeline : IDisposable
         _acknowledger = new Acknowledger(group, inFlight);
         _dispatcher = new Dispatcher(group, inFlight, processor, _acknowledger, Retry);
         _pending = new PendingEntries(group, inFlight, _dispatcher);
-        _source = group.IsFair
-            ? new FairReader(group, inFlight, _dispatcher, _pending, wakeUps, processor.Routes)
-            : new GroupReader(group, inFlight, _dispatcher, _pending, wakeUps);
+        if (group.IsFair)
+        {
+            _source = new FairReader(group, inFlight, _dispatcher, _pending, wakeUps, processor.Routes);
+        }
+        else
+        {
+            _source = new GroupReader(group, inFlight, _dispatcher, _pending, wakeUps);
+        }
 
         // Without partitions, several instances read the stream, so their consumer names must be unique.
         _presence = group.Fence is null ? new ConsumerPresence(group) : null;

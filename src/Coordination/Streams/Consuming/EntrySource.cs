@@ -71,7 +71,10 @@ internal abstract class EntrySource(GroupContext group)
 
     /// <summary>Runs a script that assigns entries. It ignores a shutdown, because these entries must be released.</summary>
     protected async Task<RedisResult> AssignAsync(
-        DedicatedConnection commands, RedisScript script, RedisKey[] keys, RedisValue[] arguments)
+        DedicatedConnection commands,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments)
     {
         try
         {

@@ -43,29 +43,30 @@ internal sealed class EventConfirmer(GroupContext group, DurableWriter writer, D
     {
         lock (read)
         {
+            var latest = read.Confirmation;
             var isOld = group.Clock.GetElapsedTime(read.ConfirmedAt) > s_maxAge;
-            if (read.Confirmation is not { IsFaulted: false } || (read.Confirmation.IsCompleted && isOld))
+            if (latest is null || latest.IsFaulted || (latest.IsCompleted && isOld))
             {
                 read.ConfirmedAt = group.Clock.GetTimestamp();
                 read.Confirmation = Background.Start(
                     () => CheckAsync(read.Last, durability, CancellationToken.None).Observed());
             }
 
-            return read.Confirmation;
+            return read.Confirmation!;
         }
     }
 
     private async Task<bool> CheckAsync(InFlightEntry entry, Durability durability, CancellationToken cancellationToken)
     {
-        var exists = await PartitionFence.EvaluateAsync(
-            group.Fence,
-            s_confirm,
-            [group.Stream, StreamKeys.ConfirmationOf(group.Stream)],
-            [entry.Id, entry.EventIdIn(group.Stream)],
-            WriteAsync).ConfigureAwait(false);
+        RedisKey[] checkedKeys = [group.Stream, StreamKeys.ConfirmationOf(group.Stream)];
+        RedisValue[] ids = [entry.Id, entry.EventIdIn(group.Stream)];
+        var exists = await PartitionFence.EvaluateAsync(group.Fence, s_confirm, checkedKeys, ids, WriteAsync)
+            .ConfigureAwait(false);
         return (bool)exists;
 
         ValueTask<RedisResult> WriteAsync(RedisScript script, RedisKey[] keys, RedisValue[] arguments)
-            => new(writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken));
+        {
+            return new(writer.EvaluateAsync(script, keys, arguments, durability, cancellationToken));
+        }
     }
 }

@@ -9,7 +9,10 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="handledTypes">The event types of the whole group; null if the stream has only one type.</param>
 /// <param name="confirmer">The object that waits until an event is durable.</param>
 internal sealed class EventProcessor(
-    GroupContext group, EventRoute[] routes, HandledTypes? handledTypes, EventConfirmer confirmer)
+    GroupContext group,
+    EventRoute[] routes,
+    HandledTypes? handledTypes,
+    EventConfirmer confirmer)
 {
     private const string Work = "finish events";
 
@@ -25,7 +28,9 @@ internal sealed class EventProcessor(
     /// <param name="stopping">A token that ends the wait before a handler.</param>
     /// <param name="drained">A token that cancels the handler.</param>
     public async ValueTask<DeliveryDecision> ProcessAsync(
-        InFlightEntry entry, CancellationToken stopping, CancellationToken drained)
+        InFlightEntry entry,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         var started = group.Clock.GetTimestamp();
         using var activity = _telemetry.Start(entry);
@@ -63,7 +68,9 @@ internal sealed class EventProcessor(
     /// <summary>Handles entries with one call of their batch handler. A failure counts against none of them.</summary>
     /// <returns>true if all entries can be acknowledged; false if each must be processed by itself.</returns>
     public async Task<bool> TryProcessBatchAsync(
-        List<InFlightEntry> entries, CancellationToken stopping, CancellationToken drained)
+        List<InFlightEntry> entries,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         var started = group.Clock.GetTimestamp();
         using var activity = _telemetry.Start(entries);
@@ -94,7 +101,10 @@ internal sealed class EventProcessor(
     }
 
     private async ValueTask<DeliveryDecision> DeliverAsync(
-        InFlightEntry entry, Activity? activity, CancellationToken stopping, CancellationToken drained)
+        InFlightEntry entry,
+        Activity? activity,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         if (!entry.IsLoaded)
         {
@@ -130,21 +140,27 @@ internal sealed class EventProcessor(
         catch (Exception e)
         {
             var decision = Decide(entry, e, drained);
-            if (!decision.BlamesEvent)
+            if (decision.BlamesEvent)
             {
-                return decision;
-            }
-
-            activity.Fail(e);
-            if (e is not PermanentFailureException)
-            {
-                group.Logger.LogWarning(
-                    e, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
-                    group.Options.Group, entry.Id, group.Stream, entry.Attempts.Counted);
+                ReportFailure(entry, e, activity);
             }
 
             return decision;
         }
+    }
+
+    private void ReportFailure(InFlightEntry entry, Exception failure, Activity? activity)
+    {
+        activity.Fail(failure);
+        if (failure is PermanentFailureException)
+        {
+            // The dead letter is logged with the reason.
+            return;
+        }
+
+        group.Logger.LogWarning(
+            failure, "Group {Group} failed to handle entry {EntryId} of {Stream}, delivery {Delivery}.",
+            group.Options.Group, entry.Id, group.Stream, entry.Attempts.Counted);
     }
 
     /// <summary>Returns the route of an entry; null if the entry is not meant for this group.</summary>
@@ -163,17 +179,25 @@ internal sealed class EventProcessor(
         }
 
         var name = entry.EventName!;
-        if (handledTypes is not null && !await handledTypes.ContainsAsync(name, drained).ConfigureAwait(false))
+        if (handledTypes is null)
         {
-            return null;
+            throw new StreamDecodeException($"unknown event type '{name}'");
         }
 
-        throw new StreamDecodeException($"unknown event type '{name}'") { IsNewerVersion = handledTypes is not null };
+        if (await handledTypes.ContainsAsync(name, drained).ConfigureAwait(false))
+        {
+            throw new StreamDecodeException($"unknown event type '{name}'") { IsNewerVersion = true };
+        }
+
+        return null;
     }
 
     /// <summary>Waits until the handler may start, and calls it. Only the event's own failures are thrown.</summary>
     private async ValueTask<DeliveryDecision> CallHandlerAsync(
-        InFlightEntry entry, EventRoute route, CancellationToken stopping, CancellationToken drained)
+        InFlightEntry entry,
+        EventRoute route,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         var delivery = DeliveryOf(entry, route);
         if (entry.KeyFailure is { } failure)
@@ -212,19 +236,27 @@ internal sealed class EventProcessor(
         }
         catch (Exception e) when (!hasStarted)
         {
-            var isCancelled = stopping.IsCancellationRequested || e is LeaseLostException;
-            return isCancelled ? End(entry, EntryOutcome.Cancelled) : Interrupt(entry, e);
+            if (stopping.IsCancellationRequested || e is LeaseLostException)
+            {
+                return End(entry, EntryOutcome.Cancelled);
+            }
+
+            return Interrupt(entry, e);
         }
     }
 
     /// <summary>Gives an entry its last try after many crashes, and then releases <see cref="GroupContext.LastTry"/>.</summary>
     /// <remarks>Another entry may have caused the crashes. Only one entry at a time is therefore blamed for a crash.</remarks>
     private async Task<DeliveryDecision> RunLastTryAsync(
-        InFlightEntry entry, EventRoute route, Delivery delivery, CancellationToken drained)
+        InFlightEntry entry,
+        EventRoute route,
+        Delivery delivery,
+        CancellationToken drained)
     {
         try
         {
-            if (!await _store.TrySaveAsync(entry, entry.Attempts with { IsAfterLastTry = true }).ConfigureAwait(false))
+            var afterLastTry = entry.Attempts with { IsAfterLastTry = true };
+            if (!await _store.TrySaveAsync(entry, afterLastTry).ConfigureAwait(false))
             {
                 return Interrupt(entry, failure: null);
             }
@@ -241,7 +273,9 @@ internal sealed class EventProcessor(
     }
 
     private async Task<bool> TryDeliverBatchAsync(
-        List<InFlightEntry> entries, CancellationToken stopping, CancellationToken drained)
+        List<InFlightEntry> entries,
+        CancellationToken stopping,
+        CancellationToken drained)
     {
         var route = Routes.Of(entries[0])!;
         var deliveries = entries.ConvertAll(entry => DeliveryOf(entry, route, isInBatch: true));
@@ -273,7 +307,9 @@ internal sealed class EventProcessor(
 
     /// <summary>Calls the <see cref="IGiveUpHandler{T}"/> if there is one, unless the event has its final commit.</summary>
     private async ValueTask<DeliveryDecision> GiveUpAsync(
-        InFlightEntry entry, EntryAttempts givenUp, CancellationToken drained)
+        InFlightEntry entry,
+        EntryAttempts givenUp,
+        CancellationToken drained)
     {
         try
         {
@@ -284,9 +320,13 @@ internal sealed class EventProcessor(
                 return Handled(entry, last);
             }
         }
+        catch (Exception) when (drained.IsCancellationRequested)
+        {
+            return End(entry, EntryOutcome.Cancelled);
+        }
         catch (Exception e)
         {
-            return drained.IsCancellationRequested ? End(entry, EntryOutcome.Cancelled) : Interrupt(entry, e);
+            return Interrupt(entry, e);
         }
 
         // Without the limit on crashes, a give-up handler that crashes its process would run for ever.
@@ -307,13 +347,15 @@ internal sealed class EventProcessor(
     }
 
     private async Task<DeliveryDecision> CallGiveUpHandlerAsync(
-        InFlightEntry entry, EventRoute route, CancellationToken drained)
+        InFlightEntry entry,
+        EventRoute route,
+        CancellationToken drained)
     {
         var reason = entry.Attempts.GivenUp!.Text;
         try
         {
-            await CallAsync(
-                (delivery, token) => route.GiveUpAsync!(delivery, reason, token), DeliveryOf(entry, route), drained)
+            var delivery = DeliveryOf(entry, route);
+            await CallAsync((_, token) => route.GiveUpAsync!(delivery, reason, token), delivery, drained)
                 .ConfigureAwait(false);
         }
         catch (StreamDecodeException)
@@ -369,8 +411,12 @@ internal sealed class EventProcessor(
     }
 
     private Task CallAsync(
-        Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery, CancellationToken drained)
-        => delivery.CallAsync(handlerAsync, group.Clock, _reportOverdue, drained);
+        Func<Delivery, CancellationToken, Task> handlerAsync,
+        Delivery delivery,
+        CancellationToken drained)
+    {
+        return delivery.CallAsync(handlerAsync, group.Clock, _reportOverdue, drained);
+    }
 
     /// <summary>Applies the rules for retries to an exception, and reports an outage.</summary>
     private DeliveryDecision Decide(InFlightEntry entry, Exception failure, CancellationToken drained)
@@ -395,15 +441,18 @@ internal sealed class EventProcessor(
         return group.Options.AfterOutage(entry.Attempts, failure);
     }
 
-    private EventContext ContextOf(InFlightEntry entry) => new(entry.EventIdIn(group.Stream)!)
+    private EventContext ContextOf(InFlightEntry entry)
     {
-        DeliveryCount = entry.Attempts.Counted,
-        FairnessKey = group.IsFair ? entry.Field(StreamFields.RawFairnessKey).ToString() : null,
-        Group = group.Options.Group,
-        Epoch = group.Epoch,
-        Stream = group.Stream,
-        EntryId = entry.Id,
-    };
+        return new(entry.EventIdIn(group.Stream)!)
+        {
+            DeliveryCount = entry.Attempts.Counted,
+            FairnessKey = group.IsFair ? entry.Field(StreamFields.RawFairnessKey).ToString() : null,
+            Group = group.Options.Group,
+            Epoch = group.Epoch,
+            Stream = group.Stream,
+            EntryId = entry.Id,
+        };
+    }
 
     /// <exception cref="StreamDecodeException">The entry does not contain a valid event.</exception>
     private Delivery DeliveryOf(InFlightEntry entry, EventRoute route, bool isInBatch = false)

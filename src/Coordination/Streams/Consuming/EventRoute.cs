@@ -10,7 +10,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// <param name="HandleAsync">Calls the handler.</param>
 /// <param name="GiveUpAsync">Calls the handler's <see cref="IGiveUpHandler{T}"/> with a reason; null if it has none.</param>
 internal sealed record EventRoute(
-    string EventName, Func<NameValueEntry[], object> Decode, Func<object, string?>? OrderingKeyOf,
+    string EventName,
+    Func<NameValueEntry[], object> Decode,
+    Func<object, string?>? OrderingKeyOf,
     Func<Delivery, CancellationToken, Task> HandleAsync,
     Func<Delivery, string, CancellationToken, Task>? GiveUpAsync = null)
 {
@@ -32,8 +34,10 @@ internal sealed record EventRoute(
         };
 
         Task HandleAsync(Delivery delivery, CancellationToken token)
-            => RunAsync<THandler>(
+        {
+            return RunAsync<THandler>(
                 scopes, delivery, handler => handler.HandleAsync((T)delivery.Event!, delivery.Context, token));
+        }
     }
 
     /// <summary>Creates a route to a batch handler, which gets a single delivery as a batch of one.</summary>
@@ -63,13 +67,22 @@ internal sealed record EventRoute(
             return null;
         }
 
-        return (delivery, reason, token) => RunAsync<THandler>(scopes, delivery,
-            handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync(
-                (T)delivery.Event!, delivery.Context, reason, token));
+        return GiveUpAsync;
+
+        Task GiveUpAsync(Delivery delivery, string reason, CancellationToken token)
+        {
+            var message = (T)delivery.Event!;
+            return RunAsync<THandler>(
+                scopes,
+                delivery,
+                handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync(message, delivery.Context, reason, token));
+        }
     }
 
     private static async Task RunAsync<THandler>(
-        IServiceScopeFactory scopes, Delivery delivery, Func<THandler, Task> callAsync)
+        IServiceScopeFactory scopes,
+        Delivery delivery,
+        Func<THandler, Task> callAsync)
         where THandler : notnull
     {
         using var work = delivery.Enter();

@@ -13,9 +13,14 @@ internal sealed class EventRoutes(EventRoute[] routes)
     public EventRoute? Of(InFlightEntry entry)
     {
         var name = entry.Field(StreamFields.RawEventType);
+        if (name.IsNull)
+        {
+            // This library did not write the entry. The first route then explains why it cannot be read.
+            return routes[0];
+        }
 
-        // This library did not write an entry without a type. The first route then explains why it cannot be read.
-        return name.IsNull ? routes[0] : routes.ElementAtOrDefault(Array.IndexOf(_eventNames, name));
+        var index = Array.IndexOf(_eventNames, name);
+        return index < 0 ? null : routes[index];
     }
 
     /// <summary>Returns the route of an entry that may join a batch; otherwise, null.</summary>

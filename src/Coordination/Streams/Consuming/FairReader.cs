@@ -54,7 +54,9 @@ internal sealed class FairReader : EntrySource
     }
 
     public override Task RedeliverAsync(CancellationToken stopping)
-        => Group.RepeatAsync("remove old consumers", _pending.ForgetConsumersAsync, stopping);
+    {
+        return Group.RepeatAsync("remove old consumers", _pending.ForgetConsumersAsync, stopping);
+    }
 
     public override void Retry(InFlightEntry entry, DeliveryDecision decision)
     {
@@ -102,24 +104,31 @@ internal sealed class FairReader : EntrySource
             }
 
             var wakeUp = _wakeUps.Next(WakeUps.Entries);
-            CollectResults();
-            var free = Group.Options.MaxConcurrency - _tickets.Count + _sending.Count(
-                result => result.Entry is not null);
-            var count = free > 0 ? _inFlight.CountToRead(free) : 0;
-            var arguments = ArgumentsOf(count, mustRecover ? _tickets.Keys : null);
+            var turn = await TakeTurnsAsync(commands, mustRecover).ConfigureAwait(false);
+            await DispatchAsync(turn, commands, stopping).ConfigureAwait(false);
 
-            var reply = await AssignAsync(commands, s_takeTurns, _keys, arguments).ConfigureAwait(false);
-
-            ReportSuccess();
-            ForgetSentResults();
-            await DispatchAsync(reply, commands, stopping).ConfigureAwait(false);
-            mustRecover = (bool)reply[6];
-            var hasMoreToSort = (bool)reply[7];
-            if (!hasMoreToSort && _results.IsEmpty)
+            mustRecover = turn.HasMoreToRecover;
+            if (!turn.HasMoreToSort && _results.IsEmpty)
             {
-                await Group.SleepAsync(wakeUp, SleepFor((long)reply[3]), stopping).ConfigureAwait(false);
+                await Group.SleepAsync(wakeUp, SleepFor(turn.MillisecondsUntilDue), stopping).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Sends the collected results, and takes an entry for each free worker.</summary>
+    private async Task<TurnReply> TakeTurnsAsync(DedicatedConnection commands, bool mustRecover)
+    {
+        CollectResults();
+        var ended = _sending.Count(result => result.Entry is not null);
+        var free = Group.Options.MaxConcurrency - _tickets.Count + ended;
+        var count = free > 0 ? _inFlight.CountToRead(free) : 0;
+        var arguments = ArgumentsOf(count, mustRecover ? _tickets.Keys : null);
+
+        var reply = await AssignAsync(commands, s_takeTurns, _keys, arguments).ConfigureAwait(false);
+
+        ReportSuccess();
+        ForgetSentResults();
+        return new TurnReply(reply);
     }
 
     private TimeSpan SleepFor(long millisecondsUntilDue)
@@ -163,10 +172,17 @@ internal sealed class FairReader : EntrySource
 
         // Only one instance reads a partition, so the entries of all others are lost.
         var minIdle = Group.Fence is null ? (long)options.MinIdle.TotalMilliseconds : 0;
+        var keptIds = kept?.Select(entry => entry.Id) ?? [];
         List<RedisValue> arguments =
         [
-            Group.Name, Group.Consumer, count, options.KeyConcurrency, options.KeyInterval.TotalMilliseconds, _eventTypes,
-            kept is null ? -1 : minIdle, string.Join(' ', kept?.Select(entry => entry.Id) ?? []),
+            Group.Name,
+            Group.Consumer,
+            count,
+            options.KeyConcurrency,
+            options.KeyInterval.TotalMilliseconds,
+            _eventTypes,
+            kept is null ? -1 : minIdle,
+            string.Join(' ', keptIds),
         ];
         foreach (var result in _sending)
         {
@@ -181,12 +197,17 @@ internal sealed class FairReader : EntrySource
 
     private void ForgetSentResults()
     {
-        foreach (var result in _sending.Where(result => result.Entry is not null))
+        foreach (var result in _sending)
         {
-            _tickets.Remove(result.Entry!);
+            if (result.Entry is null)
+            {
+                continue;
+            }
+
+            _tickets.Remove(result.Entry);
             if (result.IsRetry)
             {
-                _inFlight.Remove(result.Entry!);
+                _inFlight.Remove(result.Entry);
                 Group.Signal(ConsumerSignal.RetryScheduled);
             }
         }
@@ -194,14 +215,15 @@ internal sealed class FairReader : EntrySource
         _sending.Clear();
     }
 
-    private Task DispatchAsync(RedisResult reply, DedicatedConnection commands, CancellationToken stopping)
+    private Task DispatchAsync(TurnReply turn, DedicatedConnection commands, CancellationToken stopping)
     {
-        var entries = StreamEntryReply.ParseAll(reply[0]);
-        var tickets = entries.Select(entry => entry.Id).Zip((RedisValue[])reply[1]!).ToDictionary();
-        Group.ReportDeleted((string[])reply[2]!);
-        StreamMetrics.Reclaimed.Add((long)reply[4], Group.Tags);
-        StreamMetrics.Retries.Add((long)reply[5], Group.Tags);
+        Group.ReportDeleted(turn.DeletedIds);
+        StreamMetrics.Reclaimed.Add(turn.Recovered, Group.Tags);
+        StreamMetrics.Retries.Add(turn.Retries, Group.Tags);
 
+        var entries = turn.Entries;
+        var ids = entries.Select(entry => entry.Id);
+        var tickets = ids.Zip(turn.Tickets).ToDictionary();
         var added = _inFlight.Add(entries, commands, isFair: true);
         foreach (var entry in added)
         {
@@ -209,6 +231,26 @@ internal sealed class FairReader : EntrySource
         }
 
         return _dispatcher.AddAsync(added, stopping);
+    }
+
+    /// <summary>The reply of <c>take-turns.lua</c>.</summary>
+    private sealed class TurnReply(RedisResult reply)
+    {
+        public StreamEntryReply[] Entries { get; } = StreamEntryReply.ParseAll(reply[0]);
+
+        public RedisValue[] Tickets => (RedisValue[])reply[1]!;
+
+        public string[] DeletedIds => (string[])reply[2]!;
+
+        public long MillisecondsUntilDue => (long)reply[3];
+
+        public long Recovered => (long)reply[4];
+
+        public long Retries => (long)reply[5];
+
+        public bool HasMoreToRecover => (bool)reply[6];
+
+        public bool HasMoreToSort => (bool)reply[7];
     }
 
     /// <summary>The arguments of <c>record_result</c> in <c>take-turns.lua</c>.</summary>

@@ -23,7 +23,12 @@ internal sealed class GroupConnections(string name)
     public static ValueTask DiscardAsync(DedicatedConnection? connection, Exception failure)
     {
         var isPointless = GroupFailures.IsRefusal(failure) || RedisFailure.IsOnOtherNode(failure);
-        return connection is null || isPointless ? default : connection.DisposeAsync();
+        if (connection is null || isPointless)
+        {
+            return default;
+        }
+
+        return connection.DisposeAsync();
     }
 
     /// <summary>Returns the connection to a primary, and opens it if necessary.</summary>
@@ -32,9 +37,15 @@ internal sealed class GroupConnections(string name)
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="StackExchange.Redis.RedisConnectionException">No primary is known, or it does not respond.</exception>
     public async ValueTask<DedicatedConnection> GetAsync(
-        RedisPrimary primary, bool mustBeNew, CancellationToken cancellationToken)
+        RedisPrimary primary,
+        bool mustBeNew,
+        CancellationToken cancellationToken)
     {
-        await (primary.Route?.DedicatedGate ?? Task.CompletedTask).WaitAsync(cancellationToken).ConfigureAwait(false);
+        if (primary.Route?.DedicatedGate is { } gate)
+        {
+            await gate.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+
         var opening = _opening.GetOrAdd(primary, static _ => new(1));
         await opening.WaitAsync(cancellationToken).ConfigureAwait(false);
         try

@@ -77,18 +77,26 @@ internal sealed record GroupContext(
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
     {
         return PartitionFence.EvaluateAsync(Fence, script, keys, arguments, SendAsync);
 
         ValueTask<RedisResult> SendAsync(RedisScript fenced, RedisKey[] allKeys, RedisValue[] allArguments)
-            => Primary.EvaluateAsync(fenced, allKeys, allArguments, cancellationToken);
+        {
+            return Primary.EvaluateAsync(fenced, allKeys, allArguments, cancellationToken);
+        }
     }
 
     /// <summary>Runs a script through a dedicated connection.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
     public Task<RedisResult> EvaluateAsync(
-        DedicatedConnection connection, RedisScript script, RedisKey[] keys, RedisValue[] arguments)
+        DedicatedConnection connection,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments)
     {
         return PartitionFence.EvaluateAsync(Fence, script, keys, arguments, SendAsync).AsTask();
 
@@ -140,12 +148,16 @@ internal sealed record GroupContext(
 
     /// <summary>Waits for a wake-up message, a timeout or a cancellation, and never throws.</summary>
     public async Task SleepAsync(Task wakeUp, TimeSpan timeout, CancellationToken cancellationToken)
-        => await wakeUp.WaitAsync(
-            timeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    {
+        var sleeping = wakeUp.WaitAsync(timeout, Clock, cancellationToken);
+        await sleeping.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
 
     /// <summary>Returns the connection for acknowledgements; see <see cref="GroupConnections"/>.</summary>
     public ValueTask<DedicatedConnection> CommandsAsync(CancellationToken cancellationToken)
-        => Connections.GetAsync(Primary, mustBeNew: false, cancellationToken);
+    {
+        return Connections.GetAsync(Primary, mustBeNew: false, cancellationToken);
+    }
 
     public void Report(string work, Exception failure, LogLevel? level = null)
         => Failures.Report(Part, work, failure, level);
@@ -160,7 +172,10 @@ internal sealed record GroupContext(
     /// <param name="until">A token that ends the repetition.</param>
     /// <param name="alsoInStandby">true to run the work in a standby region too; false if it writes to Redis.</param>
     public Task RepeatAsync(
-        string name, Func<CancellationToken, Task> workAsync, CancellationToken until, bool alsoInStandby = false)
+        string name,
+        Func<CancellationToken, Task> workAsync,
+        CancellationToken until,
+        bool alsoInStandby = false)
     {
         return Loop.EveryAsync(Options.MinIdle / 3, Clock, RunAsync, e => Report(name, e), until);
 

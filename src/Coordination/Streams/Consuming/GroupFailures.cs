@@ -11,19 +11,29 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
     // Work that is not repeated within this time has ended elsewhere, for example because another instance has taken over the entry.
     private static readonly TimeSpan s_maxAge = TimeSpan.FromMinutes(1);
 
-    private readonly ConcurrentDictionary<(StreamPart Part, string Work), (Exception Failure, long At)> _current
-        = new();
+    private readonly ConcurrentDictionary<(StreamPart Part, string Work), LastFailure> _current = new();
 
     /// <summary>Gets a sentence for each kind of work that is failing.</summary>
-    public IEnumerable<string> Descriptions => _current
-        .Where(failure => IsRecent(failure.Value.At))
-        .DistinctBy(failure => failure.Key.Work)
-        .Select(
-            failure => $"Group {group} of {failure.Key.Part.Stream} cannot {failure.Key.Work}: {failure.Value.Failure.Message}");
+    public IEnumerable<string> Descriptions
+    {
+        get
+        {
+            HashSet<string> described = [];
+            foreach (var ((part, work), last) in _current)
+            {
+                if (IsRecent(last.At) && described.Add(work))
+                {
+                    yield return $"Group {group} of {part.Stream} cannot {work}: {last.Failure.Message}";
+                }
+            }
+        }
+    }
 
     /// <summary>Returns true if Redis has rejected the command itself, so that a new connection would not help.</summary>
     public static bool IsRefusal(Exception exception)
-        => exception is RedisServerException && RedisFailure.Of(exception) == RedisFailureKind.Final;
+    {
+        return exception is RedisServerException && RedisFailure.Of(exception) == RedisFailureKind.Final;
+    }
 
     /// <summary>Records a failure. To keep the log short, its repetitions are logged only for debugging.</summary>
     /// <param name="part">The partition, or the whole stream.</param>
@@ -41,7 +51,8 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
         var isRepeated = _current.TryGetValue((part, work), out var previous)
             && IsRecent(previous.At)
             && previous.Failure.GetType() == failure.GetType();
-        _current[(part, work)] = (failure, clock.GetTimestamp());
+        _current[(part, work)] = new LastFailure(failure, clock.GetTimestamp());
+
         var tags = StreamMetrics.Tags(part, group);
         tags.Add("redis.stream.work", work);
         StreamMetrics.Failures.Add(1, tags);
@@ -69,11 +80,16 @@ internal sealed class GroupFailures(string group, TimeProvider clock, ILogger lo
     /// <summary>Forgets the failures of a partition that this instance no longer consumes.</summary>
     public void Clear(StreamPart part)
     {
-        foreach (var key in _current.Keys.Where(key => key.Part == part))
+        foreach (var key in _current.Keys)
         {
-            Clear(part, key.Work);
+            if (key.Part == part)
+            {
+                Clear(part, key.Work);
+            }
         }
     }
 
     private bool IsRecent(long timestamp) => clock.GetElapsedTime(timestamp) < s_maxAge;
+
+    private sealed record LastFailure(Exception Failure, long At);
 }

@@ -64,7 +64,9 @@ internal sealed class GroupHold(TimeProvider clock)
     }
 
     private TimeSpan RemainingOf(Hold? hold)
-        => hold is null ? TimeSpan.Zero : hold.Duration - clock.GetElapsedTime(hold.StartedAt);
+    {
+        return hold is null ? TimeSpan.Zero : hold.Duration - clock.GetElapsedTime(hold.StartedAt);
+    }
 
     private sealed record Hold(long StartedAt, TimeSpan Duration)
     {

@@ -16,7 +16,8 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
         var running = await AcquireAsync(_concurrency, cancellationToken).ConfigureAwait(false);
         try
         {
-            (await AcquireAsync(_rate, cancellationToken).ConfigureAwait(false))?.Dispose();
+            var permit = await AcquireAsync(_rate, cancellationToken).ConfigureAwait(false);
+            permit?.Dispose();
             return running;
         }
         catch
@@ -79,7 +80,8 @@ internal sealed class GroupLimits(IRateLimiters limiters, ConsumerGroupOptions o
     }
 
     private static async ValueTask<RateLimitLease?> AcquireAsync(
-        RateLimiter? limiter, CancellationToken cancellationToken)
+        RateLimiter? limiter,
+        CancellationToken cancellationToken)
     {
         if (limiter is null)
         {

@@ -4,7 +4,11 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 
 /// <summary>Reads entries in the order of their stream. Failed entries stay with this instance until their retry.</summary>
 internal sealed class GroupReader(
-    GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher, PendingEntries pending, WakeUps wakeUps)
+    GroupContext group,
+    InFlightEntries inFlight,
+    Dispatcher dispatcher,
+    PendingEntries pending,
+    WakeUps wakeUps)
     : EntrySource(group)
 {
     private static readonly RedisScript s_readPartition = RedisScript.Load<GroupReader>("read-partition");
@@ -38,7 +42,9 @@ internal sealed class GroupReader(
         => pending.ReleaseUnstartedAsync(_lastId, cancellationToken);
 
     protected override Task ReadAsync(CancellationToken stopping)
-        => Group.Fence is null ? ReadStreamAsync(stopping) : ReadPartitionAsync(stopping);
+    {
+        return Group.Fence is null ? ReadStreamAsync(stopping) : ReadPartitionAsync(stopping);
+    }
 
     /// <summary>Reads a stream without partitions. The reads block, so they need a connection of their own.</summary>
     private async Task ReadStreamAsync(CancellationToken stopping)
@@ -84,7 +90,9 @@ internal sealed class GroupReader(
     }
 
     private async Task<StreamEntryReply[]> ReadBlockingAsync(
-        DedicatedConnection connection, int count, CancellationToken stopping)
+        DedicatedConnection connection,
+        int count,
+        CancellationToken stopping)
     {
         var reading = connection.Database.ExecuteAsync(
             "XREADGROUP", "GROUP", Group.Name, Group.Consumer, "COUNT", count,
@@ -122,9 +130,8 @@ internal sealed class GroupReader(
 
             var count = inFlight.CountToRead(Group.Options.BatchSize);
             var appended = wakeUps.Next(WakeUps.Entries);
-            var reply = await AssignAsync(
-                commands, s_readPartition, [Group.Stream], [Group.Name, Group.Consumer, count, _lastId])
-                .ConfigureAwait(false);
+            RedisValue[] arguments = [Group.Name, Group.Consumer, count, _lastId];
+            var reply = await AssignAsync(commands, s_readPartition, [Group.Stream], arguments).ConfigureAwait(false);
             if (reply.IsNull)
             {
                 // Without this wait, repeated rejections would cause a busy loop.
@@ -132,7 +139,9 @@ internal sealed class GroupReader(
                 return;
             }
 
-            if (!await DispatchAsync(StreamEntryReply.ParseAll(reply), count, commands, stopping).ConfigureAwait(false))
+            var entries = StreamEntryReply.ParseAll(reply);
+            var hasBacklog = await DispatchAsync(entries, count, commands, stopping).ConfigureAwait(false);
+            if (!hasBacklog)
             {
                 await Group.SleepAsync(appended, PollInterval, stopping).ConfigureAwait(false);
             }
@@ -142,7 +151,10 @@ internal sealed class GroupReader(
     /// <summary>Dispatches the entries of a read. After a partial batch, waits for the batch delay.</summary>
     /// <returns>true if the batch was full; otherwise, false.</returns>
     private async ValueTask<bool> DispatchAsync(
-        StreamEntryReply[] entries, int requested, DedicatedConnection commands, CancellationToken stopping)
+        StreamEntryReply[] entries,
+        int requested,
+        DedicatedConnection commands,
+        CancellationToken stopping)
     {
         ReportSuccess();
         if (entries.Length == 0)
@@ -151,7 +163,8 @@ internal sealed class GroupReader(
         }
 
         _lastId = entries[^1].Id;
-        await dispatcher.AddAsync(inFlight.Add(entries, commands), stopping).ConfigureAwait(false);
+        var added = inFlight.Add(entries, commands);
+        await dispatcher.AddAsync(added, stopping).ConfigureAwait(false);
         if (entries.Length >= requested)
         {
             return true;

@@ -7,7 +7,10 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 /// events for which only the new instances have a handler.
 /// </summary>
 internal sealed class HandledTypes(
-    RedisDeployment deployment, string stream, string group, IEnumerable<string> eventNames)
+    RedisDeployment deployment,
+    string stream,
+    string group,
+    IEnumerable<string> eventNames)
 {
     /// <summary>The interval at which each instance must call <see cref="AnnounceAsync"/>.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
@@ -19,15 +22,21 @@ internal sealed class HandledTypes(
         = RedisScript.Load<HandledTypes>("announce-handlers", repeatable: true);
 
     public Task AnnounceAsync(CancellationToken cancellationToken)
-        => deployment.EvaluateAsync(
-            s_announce, [.. eventNames.Select(KeyOf)], [(long)Lifetime.TotalMilliseconds], cancellationToken);
+    {
+        RedisKey[] keys = [.. eventNames.Select(KeyOf)];
+        return deployment.EvaluateAsync(s_announce, keys, [(long)Lifetime.TotalMilliseconds], cancellationToken);
+    }
 
     /// <summary>Returns true if an instance of the group has recently had a handler for an event type.</summary>
-    public Task<bool> ContainsAsync(string eventName, CancellationToken cancellationToken) => deployment.RunAsync(
-        KeyOf(eventName),
-        database => database.KeyExistsAsync(KeyOf(eventName), CommandFlags.DemandMaster),
-        repeatable: true,
-        cancellationToken);
+    public Task<bool> ContainsAsync(string eventName, CancellationToken cancellationToken)
+    {
+        var key = KeyOf(eventName);
+        return deployment.RunAsync(
+            key,
+            database => database.KeyExistsAsync(key, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken);
+    }
 
     private RedisKey KeyOf(string eventName) => StreamKeys.HandlerOf(stream, group, eventName);
 }

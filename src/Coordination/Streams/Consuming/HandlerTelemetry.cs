@@ -37,7 +37,9 @@ internal sealed class HandlerTelemetry(GroupContext group)
 
     /// <summary>Starts the span of a batch. It has many producers, so it begins its own trace.</summary>
     public Activity? Start(List<InFlightEntry> batch)
-        => Start(parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
+    {
+        return Start(parent: default, batch)?.SetTag("messaging.batch.message_count", batch.Count);
+    }
 
     public void Record(EntryOutcome outcome, int count, long started, Activity? activity)
     {

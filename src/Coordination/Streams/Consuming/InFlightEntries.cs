@@ -68,7 +68,9 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
     /// <param name="readFrom">The dedicated connection that has delivered them; null for the shared one.</param>
     /// <param name="isFair">true if they come from the queues of fairness keys, which decide about all retries.</param>
     public List<InFlightEntry> Add(
-        StreamEntryReply[] replies, DedicatedConnection? readFrom = null, bool isFair = false)
+        StreamEntryReply[] replies,
+        DedicatedConnection? readFrom = null,
+        bool isFair = false)
     {
         var added = new List<InFlightEntry>(replies.Length);
         var now = clock.GetTimestamp();
@@ -91,13 +93,7 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
 
         if (readFrom is not null && added.Count > 0)
         {
-            // Entries with fairness keys do not arrive in the order of their ids.
-            var read = new FirstRead(isFair ? added.MaxBy(entry => StreamEntryId.Parse(entry.Id))! : added[^1]);
-            foreach (var entry in added)
-            {
-                // Only an entry without earlier attempts has this instance.
-                entry.FirstRead = ReferenceEquals(entry.Attempts, EntryAttempts.First) ? read : null;
-            }
+            ShareFirstRead(added, isFair);
         }
 
         return added;
@@ -134,6 +130,19 @@ internal sealed class InFlightEntries(TimeProvider clock, int maxCount)
         lock (_lock)
         {
             return [.. _entries.Values];
+        }
+    }
+
+    private static void ShareFirstRead(List<InFlightEntry> entries, bool isFair)
+    {
+        // Entries with fairness keys do not arrive in the order of their ids.
+        var last = isFair ? entries.MaxBy(entry => StreamEntryId.Parse(entry.Id))! : entries[^1];
+        var read = new FirstRead(last);
+        foreach (var entry in entries)
+        {
+            // Only an entry without earlier attempts has this instance.
+            var isNew = ReferenceEquals(entry.Attempts, EntryAttempts.First);
+            entry.FirstRead = isNew ? read : null;
         }
     }
 

@@ -109,8 +109,10 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
 
     /// <summary>Ends the wait for the retry. Only one caller gets true, and may then retry the entry.</summary>
     public bool TryBeginRetry()
-        => Interlocked.CompareExchange(
-            ref _state, EntryState.Claiming, EntryState.WaitingForRetry) == EntryState.WaitingForRetry;
+    {
+        var before = Interlocked.CompareExchange(ref _state, EntryState.Claiming, EntryState.WaitingForRetry);
+        return before == EntryState.WaitingForRetry;
+    }
 
     /// <summary>Updates the entry for its next delivery.</summary>
     public void Redeliver(StreamEntryReply reply, long touchedAt)

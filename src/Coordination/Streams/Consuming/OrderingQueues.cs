@@ -61,9 +61,14 @@ internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFligh
     /// <summary>Returns the first entries that are parked behind an entry. They stay parked.</summary>
     public List<InFlightEntry> Behind(InFlightEntry entry, int maxCount)
     {
+        if (entry.OrderingKey is not { } key)
+        {
+            return [];
+        }
+
         lock (_lock)
         {
-            return entry.OrderingKey is { } key ? [.. _parked[key].Take(maxCount)] : [];
+            return [.. _parked[key].Take(maxCount)];
         }
     }
 
@@ -72,9 +77,12 @@ internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFligh
     {
         lock (_lock)
         {
-            foreach (var parked in Behind(entry, int.MaxValue).Where(parked => parked.IsLoaded))
+            foreach (var parked in Behind(entry, int.MaxValue))
             {
-                Unload(parked);
+                if (parked.IsLoaded)
+                {
+                    Unload(parked);
+                }
             }
         }
     }
@@ -82,7 +90,8 @@ internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFligh
     /// <summary>Loads an entry that has got its turn, and the next ones. If this fails, a retry claims the entry.</summary>
     public async Task LoadAsync(InFlightEntry entry, CancellationToken stopping)
     {
-        var following = Behind(entry, inFlight.CountToRead(group.Options.MaxBatchedEvents) - 1);
+        var count = inFlight.CountToRead(group.Options.MaxBatchedEvents);
+        var following = Behind(entry, count - 1);
         List<InFlightEntry> entries = [entry, .. following.Where(parked => !parked.IsLoaded)];
         try
         {
@@ -101,8 +110,12 @@ internal sealed class OrderingQueues(GroupContext group, InFlightEntries inFligh
             group.Logger.LogDebug(e, "Entry {EntryId} of {Stream} could not be loaded yet.", entry.Id, group.Stream);
         }
 
-        Task<StreamEntry[][]> ReadAsync(IDatabase database) => Task.WhenAll(entries.Select(
-            next => database.StreamRangeAsync(group.Stream, next.Id, next.Id, flags: CommandFlags.DemandMaster)));
+        Task<StreamEntry[][]> ReadAsync(IDatabase database)
+        {
+            var reads = entries.Select(
+                next => database.StreamRangeAsync(group.Stream, next.Id, next.Id, flags: CommandFlags.DemandMaster));
+            return Task.WhenAll(reads);
+        }
     }
 
     private void Unload(InFlightEntry parked)

@@ -65,20 +65,7 @@ internal sealed class PartitionAssignment(
         {
             while (!stopping.IsCancellationRequested)
             {
-                try
-                {
-                    // A standby region does not consume events.
-                    await deployment.PrimaryOf(stream.Name).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                    var share = await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false);
-                    AssignPartitions(share, leases);
-                    failures.Clear(_whole, Dividing);
-                }
-                catch (Exception e) when (!stopping.IsCancellationRequested)
-                {
-                    // The instance keeps its partitions as long as it can renew their leases.
-                    failures.Report(_whole, Dividing, e);
-                }
-
+                await UpdateShareAsync(leases, stopping).ConfigureAwait(false);
                 await WaitAsync(stopping).ConfigureAwait(false);
             }
         }
@@ -99,11 +86,29 @@ internal sealed class PartitionAssignment(
         }
     }
 
+    private async Task UpdateShareAsync(RedisLeaseProvider leases, CancellationToken stopping)
+    {
+        try
+        {
+            // A standby region does not consume events.
+            await deployment.PrimaryOf(stream.Name).WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+            var share = await RenewMembershipAsync(leaving: false, stopping).ConfigureAwait(false);
+            AssignPartitions(share, leases);
+            failures.Clear(_whole, Dividing);
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            // The instance keeps its partitions as long as it can renew their leases.
+            failures.Report(_whole, Dividing, e);
+        }
+    }
+
     /// <summary>Renews or ends the membership of this instance. Returns the numbers of its partitions.</summary>
     private async Task<int[]> RenewMembershipAsync(bool leaving, CancellationToken cancellationToken)
     {
         var key = StreamKeys.MembersOf(stream.Name, options.Group);
-        RedisValue[] arguments = [_instance, consumer, stream.Parts.Count, (long)options.MinIdle.TotalMilliseconds, leaving];
+        var timeout = (long)options.MinIdle.TotalMilliseconds;
+        RedisValue[] arguments = [_instance, consumer, stream.Parts.Count, timeout, leaving];
         var share = await deployment.EvaluateAsync(s_divide, [key], arguments, cancellationToken).ConfigureAwait(false);
         return (int[])share!;
     }

@@ -36,8 +36,12 @@ internal sealed class PartitionFence(string key, ILease lease)
 
     /// <summary>Runs a script with the fencing token. Without a fence, runs the script unchanged.</summary>
     /// <exception cref="LeaseLostException">Another instance has taken over the partition; nothing was changed.</exception>
-    public static async ValueTask<RedisResult> EvaluateAsync(PartitionFence? fence, RedisScript script, RedisKey[] keys,
-        RedisValue[] arguments, Func<RedisScript, RedisKey[], RedisValue[], ValueTask<RedisResult>> evaluateAsync)
+    public static async ValueTask<RedisResult> EvaluateAsync(
+        PartitionFence? fence,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        Func<RedisScript, RedisKey[], RedisValue[], ValueTask<RedisResult>> evaluateAsync)
     {
         if (fence is null)
         {

@@ -81,22 +81,7 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     {
         foreach (var batch in inFlight.Snapshot().Where(IsStale).Chunk(RefreshBatch))
         {
-            var now = group.Clock.GetTimestamp();
-            var idleTimes = Array.ConvertAll(batch, entry => IdleTimeOf(entry, now));
-            List<RedisValue> arguments = [group.Name, group.Consumer];
-            foreach (var (entry, idle) in batch.Zip(idleTimes))
-            {
-                arguments.Add(entry.Id);
-                arguments.Add((long)idle.TotalMilliseconds);
-            }
-
-            await group.EvaluateAsync(s_refresh, [group.Stream], [.. arguments], cancellationToken)
-                .ConfigureAwait(false);
-
-            foreach (var (entry, idle) in batch.Zip(idleTimes))
-            {
-                entry.TouchedAt = now - (long)(idle.TotalSeconds * group.Clock.TimestampFrequency);
-            }
+            await RefreshBatchAsync(batch, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -132,18 +117,44 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         inFlight.Expect((long)(largest ?? 0));
     }
 
+    private async Task RefreshBatchAsync(InFlightEntry[] batch, CancellationToken cancellationToken)
+    {
+        var now = group.Clock.GetTimestamp();
+        var idleTimes = Array.ConvertAll(batch, entry => IdleTimeOf(entry, now));
+        List<RedisValue> arguments = [group.Name, group.Consumer];
+        foreach (var (entry, idle) in batch.Zip(idleTimes))
+        {
+            arguments.Add(entry.Id);
+            arguments.Add((long)idle.TotalMilliseconds);
+        }
+
+        await group.EvaluateAsync(s_refresh, [group.Stream], [.. arguments], cancellationToken).ConfigureAwait(false);
+
+        foreach (var (entry, idle) in batch.Zip(idleTimes))
+        {
+            entry.TouchedAt = now - (long)(idle.TotalSeconds * group.Clock.TimestampFrequency);
+        }
+    }
+
     /// <summary>Returns the ids of this consumer's pending entries or, in a partition, of all pending entries.</summary>
     private async Task<string[]> ListAsync(string after, int count, CancellationToken cancellationToken)
     {
-        RedisValue[] owner = group.Fence is null ? [group.Consumer] : [];
-        var ids = await group.EvaluateAsync(
-            s_list, [group.Stream], [group.Name, after, count, .. owner], cancellationToken).ConfigureAwait(false);
+        List<RedisValue> arguments = [group.Name, after, count];
+        if (group.Fence is null)
+        {
+            arguments.Add(group.Consumer);
+        }
+
+        var ids = await group.EvaluateAsync(s_list, [group.Stream], [.. arguments], cancellationToken)
+            .ConfigureAwait(false);
         return (string[])ids!;
     }
 
     /// <summary>Runs <c>claim.lua</c> or <c>reclaim.lua</c>, dispatches the claimed entries, and returns the reply.</summary>
     private async Task<RedisResult> ClaimAsync(
-        RedisScript script, Func<RedisValue[]> arguments, CancellationToken stopping)
+        RedisScript script,
+        Func<RedisValue[]> arguments,
+        CancellationToken stopping)
     {
         RedisResult reply;
         List<InFlightEntry> claimed;
@@ -172,7 +183,9 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
 
     /// <summary>Returns whether another instance may retry an entry, shortly after its retry is due.</summary>
     private bool MayRetryElsewhere(InFlightEntry entry)
-        => !group.IsOrdered && entry.State == EntryState.WaitingForRetry;
+    {
+        return !group.IsOrdered && entry.State == EntryState.WaitingForRetry;
+    }
 
     /// <summary>Returns whether the idle time of an entry must be reset.</summary>
     private bool IsStale(InFlightEntry entry)
@@ -183,7 +196,12 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
             return false;
         }
 
-        return !MayRetryElsewhere(entry) || group.Clock.GetElapsedTime(entry.TouchedAt, entry.RetryAt) > IdleWhenDue;
+        if (!MayRetryElsewhere(entry))
+        {
+            return true;
+        }
+
+        return group.Clock.GetElapsedTime(entry.TouchedAt, entry.RetryAt) > IdleWhenDue;
     }
 
     /// <summary>Returns the idle time to set in Redis.</summary>

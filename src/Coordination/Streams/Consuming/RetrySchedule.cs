@@ -108,29 +108,42 @@ internal sealed class RetrySchedule(GroupContext group, InFlightEntries inFlight
 
         foreach (var entry in due)
         {
-            var isClaimed = claimed.TryGetValue(entry.Id, out var redelivered);
-            if (isClaimed && entry.Is(redelivered))
+            if (claimed.TryGetValue(entry.Id, out var redelivered))
             {
-                entry.Redeliver(redelivered, group.Clock.GetTimestamp());
-                await dispatcher.AddAsync(entry, _stopping).ConfigureAwait(false);
+                await DispatchAsync(entry, redelivered).ConfigureAwait(false);
                 continue;
             }
 
             // The entry was acknowledged, deleted or claimed by another instance, or lost in a failover.
-            inFlight.Remove(entry);
-            await dispatcher.EndTurnAsync(entry, _stopping).ConfigureAwait(false);
-            if (isClaimed)
-            {
-                // The new primary has given the id to another event.
-                await dispatcher.AddAsync(inFlight.Add([redelivered]), _stopping).ConfigureAwait(false);
-            }
-            else if (dropped.Contains(entry.Id))
+            await ForgetAsync(entry).ConfigureAwait(false);
+            if (dropped.Contains(entry.Id))
             {
                 ReportDropped(entry);
             }
         }
 
         StreamMetrics.Retries.Add(claimed.Count, group.Tags);
+    }
+
+    private async Task DispatchAsync(InFlightEntry entry, StreamEntryReply redelivered)
+    {
+        if (entry.Is(redelivered))
+        {
+            entry.Redeliver(redelivered, group.Clock.GetTimestamp());
+            await dispatcher.AddAsync(entry, _stopping).ConfigureAwait(false);
+            return;
+        }
+
+        // The new primary has given the id to another event.
+        await ForgetAsync(entry).ConfigureAwait(false);
+        var added = inFlight.Add([redelivered]);
+        await dispatcher.AddAsync(added, _stopping).ConfigureAwait(false);
+    }
+
+    private ValueTask ForgetAsync(InFlightEntry entry)
+    {
+        inFlight.Remove(entry);
+        return dispatcher.EndTurnAsync(entry, _stopping);
     }
 
     private void ReportDropped(InFlightEntry entry)

@@ -10,10 +10,14 @@ internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fie
 {
     /// <summary>Parses a list of <c>[id, [name, value, ...]]</c>. See <c>with-attempts.lua</c> for claimed entries.</summary>
     public static StreamEntryReply[] ParseAll(RedisResult entries)
-        => entries.IsNull ? [] : Array.ConvertAll((RedisResult[])entries!, Parse);
+    {
+        return entries.IsNull ? [] : Array.ConvertAll((RedisResult[])entries!, Parse);
+    }
 
     public static StreamEntryReply[] From(StreamEntry[] entries)
-        => Array.ConvertAll(entries, entry => new StreamEntryReply(entry.Id!, StreamFields.Unpack(entry.Values)));
+    {
+        return Array.ConvertAll(entries, entry => new StreamEntryReply(entry.Id!, StreamFields.Unpack(entry.Values)));
+    }
 
     private static StreamEntryReply Parse(RedisResult entry)
     {
@@ -21,10 +25,17 @@ internal readonly record struct StreamEntryReply(string Id, NameValueEntry[] Fie
         var fields = new NameValueEntry[pairs.Length / 2];
         for (var i = 0; i < fields.Length; i++)
         {
-            fields[i] = new NameValueEntry((RedisValue)pairs[2 * i], (RedisValue)pairs[(2 * i) + 1]);
+            var name = (RedisValue)pairs[2 * i];
+            var value = (RedisValue)pairs[(2 * i) + 1];
+            fields[i] = new NameValueEntry(name, value);
         }
 
-        var attempts = entry.Length > 2 ? EntryAttempts.Parse((long)entry[2], (RedisValue)entry[3]) : null;
+        EntryAttempts? attempts = null;
+        if (entry.Length > 2)
+        {
+            attempts = EntryAttempts.Parse(deliveries: (long)entry[2], (RedisValue)entry[3]);
+        }
+
         return new StreamEntryReply((string)entry[0]!, StreamFields.Unpack(fields), attempts);
     }
 }

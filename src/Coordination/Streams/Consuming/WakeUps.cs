@@ -41,8 +41,10 @@ internal sealed class WakeUps(GroupContext group)
     public void Wake(string message) => _waiting.GetValueOrDefault(message)?.TrySetResult();
 
     public Task RunAsync(CancellationToken stopping)
-        => Loop.KeepRunningAsync(
+    {
+        return Loop.KeepRunningAsync(
             s_retryPause, group.Clock, () => ListenAsync(stopping), e => group.Report(Work, e), stopping);
+    }
 
     private async Task ListenAsync(CancellationToken stopping)
     {
