@@ -18,7 +18,8 @@ public interface IRedisTransaction
     /// <summary>Creates or replaces a record. Stored properties that this code does not know are kept.</summary>
     /// <remarks>
     /// If the stored record is unreadable or has a newer version, the transaction fails with an <see cref="InvalidDataException"/>.
-    /// To replace such a record completely, call <see cref="Delete"/> first.
+    /// It also fails if the call changes a property whose value contains unknown properties.
+    /// To replace a record completely, call <see cref="Delete"/> first.
     /// </remarks>
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>
@@ -58,7 +59,10 @@ public interface IRedisTransaction
     /// <param name="dueAt">The time. If it is in the past, the event is due immediately.</param>
     /// <inheritdoc cref="Schedule{T}(T, TimeSpan, string?, IReadOnlyDictionary{string, string}?)"/>
     void Schedule<T>(
-        T message, DateTimeOffset dueAt, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null)
         where T : class;
 
     /// <summary>Cancels a timer. If it has just fired, its event is still delivered, so the handler must check the current state.</summary>
