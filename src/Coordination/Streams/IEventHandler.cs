@@ -52,9 +52,9 @@ public interface IGiveUpHandler<in T>
 {
     /// <summary>Runs after the last delivery has failed, and before the event becomes a dead letter.</summary>
     /// <remarks>
-    /// This method follows the same rules as the handler, gets as many attempts, and shares the names of its named writes. Its own final
-    /// commit takes effect once for the event, even if the group gives up again. The handler does not see the event again unless an
-    /// operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
+    /// This method follows the same rules as the handler, gets as many attempts, and shares the names of its named writes. It can make a
+    /// final commit too. That commit is not repeated if the event is requeued and fails again. The handler does not see the event
+    /// again unless an operator requeues the dead letter. The method is not called for an event that cannot be deserialized.
     /// </remarks>
     /// <param name="message">The event.</param>
     /// <param name="context">The id, the headers and the delivery count of the event.</param>
@@ -111,7 +111,9 @@ public sealed record EventContext(string EventId) : AttemptContext
         Func<IRedisTransaction, Task> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+    {
+        return Attempt.CommitAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
@@ -123,7 +125,9 @@ public sealed record EventContext(string EventId) : AttemptContext
         Action<IRedisTransaction> transaction,
         TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    {
+        return CommitAsync(TransactionFunction.From(transaction), options, cancellationToken);
+    }
 
     /// <inheritdoc cref="CommitAsync(Func{IRedisTransaction, Task}, TransactionOptions?, CancellationToken)"/>
     public Task<bool> CommitAsync(Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
