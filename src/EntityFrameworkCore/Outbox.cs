@@ -66,6 +66,8 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     /// <summary>Runs work with a new context.</summary>
     public async Task<T> UseAsync<T>(Func<DbContext, Task<T>> work)
     {
+        // Otherwise, a fake clock would run a query of SQLite inside each timer tick, and skipping a week would take minutes.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var scope = services.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
         return await work((DbContext)scope.ServiceProvider.GetRequiredService(ContextType)).ConfigureAwait(false);
