@@ -15,7 +15,7 @@ public sealed partial class LayerTests
         ["src/Coordination"] =
         [
             "Diagnostics < Connection < Durability < Locking < Partitioning < Once < Streams",
-            "Streams < PubSub < Transactions < Jobs < Reporting",
+            "Streams < PubSub < Records < Transactions < Jobs < Reporting",
             "Locking < Commands",
             "Locking < RateLimiting < Streams",
             "Durability < Monitoring",

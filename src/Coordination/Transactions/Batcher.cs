@@ -31,9 +31,11 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
                 queue.Enqueue(item);
                 return;
             }
+
             queue = new Queue<TItem>([item]);
             _queues[key] = queue;
         }
+
         _ = Background.Start(() => SendAllAsync(key, queue));
     }
 
@@ -43,9 +45,11 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
         {
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
+
         for (var batch = Take(key, queue); batch.Count > 0; batch = Take(key, queue))
         {
             var sending = sendAsync(batch);
+
             // Otherwise, a slow network would limit the throughput to one batch for each round trip.
             if (batch.Count < MaxItems)
             {
@@ -67,13 +71,16 @@ internal sealed class Batcher<TKey, TItem>(Func<TItem, long> sizeOf, Func<List<T
                 {
                     break;
                 }
+
                 batch.Add(queue.Dequeue());
             }
+
             if (batch.Count == 0)
             {
                 _queues.Remove(key);
             }
         }
+
         return batch;
     }
 }

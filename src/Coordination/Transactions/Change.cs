@@ -22,7 +22,8 @@ internal abstract record Change(string Key)
     public sealed record Append(string Key, RedisValue[] Fields, bool WakesReaders) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>
-    public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay) : Change(Key);
+    public sealed record Schedule(string Key, string Timer, RedisValue[] Fields, DateTimeOffset DueAt, TimeSpan? Delay)
+        : Change(Key);
 
     /// <summary>Cancels a timer of a stream.</summary>
     public sealed record Unschedule(string Key, string Timer) : Change(Key);

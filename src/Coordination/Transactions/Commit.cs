@@ -48,7 +48,11 @@ internal sealed class Commit
     /// <summary>Gets a value indicating whether a full Redis accepts the commit: it may exceed the limit, or adds no data.</summary>
     public bool EvenIfFull => MayExceedMemory || (Writes.Values.All(AddsNoData) && Changes.TrueForAll(AddsNoData));
 
-    private static bool AddsNoData(Change change)
-        => change is Change.Write { Stored.Value: null } or Change.Index { Score: null }
-            or Change.Unschedule or Change.Expire or Change.Send;
+    private static bool AddsNoData(Change change) => change switch
+    {
+        Change.Write write => write.Stored.Value is null,
+        Change.Index index => index.Score is null,
+        Change.Unschedule or Change.Expire or Change.Send => true,
+        _ => false,
+    };
 }

@@ -25,42 +25,62 @@ internal sealed class CommitSender
         _deployment = deployment;
         _writer = writer;
         _defaults = defaults;
-        _batcher = new(static call => call.Bytes, SendAsync) { MaxDelay = TimeSpan.FromMilliseconds(10) };
+        _batcher = new(static call => call.Bytes, SendAsync)
+        {
+            MaxDelay = TimeSpan.FromMilliseconds(10),
+        };
     }
 
     /// <summary>Sends a commit. Returns the numbers of the checks that have failed; an empty text if it was applied.</summary>
     /// <inheritdoc cref="DurableWriter.EvaluateAsync" path="/exception"/>
-    public ValueTask<string> SendAsync(CommitCall call) => _deployment.PrimaryOf(call.Commit.Partition).TraceAsync(s_commit.Name, _ =>
+    public ValueTask<string> SendAsync(CommitCall call)
     {
-        _batcher.Add((call.Commit.Partition, call.Commit.Durability), call);
-        return new ValueTask<string>(call.Result.Task);
-    });
+        var commit = call.Commit;
+        return _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commit.Name, _ =>
+        {
+            _batcher.Add((commit.Partition, commit.Durability), call);
+            return new ValueTask<string>(call.Result.Task);
+        });
+    }
 
     private static void Complete(List<CommitCall> calls, string reply, NotDurableException? notDurable)
     {
-        var results = reply.Split('\n');
+        var lines = reply.Split('\n');
         for (var i = 0; i < calls.Count; i++)
         {
-            if (results[i].StartsWith('-'))
+            var line = lines[i];
+            var result = calls[i].Result;
+            if (line.StartsWith('-'))
             {
-                calls[i].Result.SetException(RedisFailure.OfReply(results[i][1..]));
+                result.SetException(RedisFailure.OfReply(line[1..]));
             }
-            else if (results[i].Length == 0 && notDurable is not null)
+            else if (line.Length == 0 && notDurable is not null)
             {
-                calls[i].Result.SetException(notDurable);
+                result.SetException(notDurable);
             }
             else
             {
-                calls[i].Result.SetResult(results[i]);
+                result.SetResult(line);
             }
         }
+    }
+
+    private static RedisScript ScriptFor(List<CommitCall> calls, bool needsReceipt)
+    {
+        if (!needsReceipt)
+        {
+            return s_commit.WithoutWrites;
+        }
+
+        return calls.TrueForAll(static call => call.Commit.EvenIfFull) ? s_commit.EvenIfFull : s_commit;
     }
 
     private async Task SendAsync(List<CommitCall> calls)
     {
         try
         {
-            Complete(calls, await EvaluateAsync(calls).ConfigureAwait(false), notDurable: null);
+            var reply = await EvaluateAsync(calls).ConfigureAwait(false);
+            Complete(calls, reply, notDurable: null);
         }
         catch (NotDurableException e)
         {
@@ -69,40 +89,47 @@ internal sealed class CommitSender
         catch (RedisServerException) when (calls.Count > 1)
         {
             // Redis has refused the call before any write. It may accept some of the commits, for example if it is full.
-            calls.ForEach(call => _ = SendAsync([call]));
+            foreach (var call in calls)
+            {
+                _ = SendAsync([call]);
+            }
         }
         catch (Exception e)
         {
-            calls.ForEach(call => call.Result.TrySetException(e));
+            foreach (var call in calls)
+            {
+                call.Result.TrySetException(e);
+            }
         }
     }
 
     private async Task<string> EvaluateAsync(List<CommitCall> calls)
     {
         var first = calls[0].Commit;
-        var durability = first.Durability ?? await _defaults.ForAsync(first.Partition, CancellationToken.None).ConfigureAwait(false);
+        var durability = first.Durability
+            ?? await _defaults.ForAsync(first.Partition, CancellationToken.None).ConfigureAwait(false);
         var needsReceipt = durability != Durability.Memory || calls.Exists(static call => call.Commit.HasChanges);
-        var script = s_commit.WithoutWrites;
-        if (needsReceipt)
-        {
-            script = calls.TrueForAll(static call => call.Commit.EvenIfFull) ? s_commit.EvenIfFull : s_commit;
-        }
+        var script = ScriptFor(calls, needsReceipt);
 
         var receipt = _receipts.TryPop(out var free) ? free : new Receipt();
         try
         {
             // A receipt must outlive the retries of its call, even if the process is paused between two of them.
             var lifetime = _writer.RetryTimeout + TimeSpan.FromHours(1);
+            var sequence = needsReceipt ? ++receipt.Sequence : 0;
             List<RedisKey> keys = [$"commit:{first.Partition}:{receipt.Id}"];
-            List<RedisValue> arguments = [needsReceipt ? ++receipt.Sequence : 0, (long)lifetime.TotalMilliseconds];
+            List<RedisValue> arguments = [sequence, (long)lifetime.TotalMilliseconds];
             foreach (var call in calls)
             {
                 keys.AddRange(call.Keys);
                 arguments.AddRange(call.Keys.Count, call.Arguments.Count);
                 arguments.AddRange(call.Arguments);
             }
-            return (string)(await _writer.EvaluateAsync(script, [.. keys], [.. arguments], durability, CancellationToken.None)
-                .ConfigureAwait(false))!;
+
+            var reply = await _writer
+                .EvaluateAsync(script, [.. keys], [.. arguments], durability, CancellationToken.None)
+                .ConfigureAwait(false);
+            return (string)reply!;
         }
         finally
         {
@@ -142,6 +169,7 @@ internal sealed class CommitCall(Commit commit)
         {
             Keys.Add(key);
         }
+
         Arguments.AddRange(operation, arguments.Length);
         Arguments.AddRange(arguments);
         Bytes += key?.Length ?? 0;

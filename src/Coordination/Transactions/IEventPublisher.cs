@@ -29,7 +29,11 @@ public interface IEventPublisher
         where T : class;
 
     /// <inheritdoc cref="IRedisTransaction.Schedule{T}(T, DateTimeOffset, string?, IReadOnlyDictionary{string, string}?)"/>
-    Task ScheduleAsync<T>(T message, DateTimeOffset dueAt, string? key = null, CancellationToken cancellationToken = default)
+    Task ScheduleAsync<T>(
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        CancellationToken cancellationToken = default)
         where T : class;
 
     /// <inheritdoc cref="IRedisTransaction.CancelScheduled"/>
@@ -61,16 +65,41 @@ public sealed class PublishOptions
 
 internal sealed class EventPublisher(IRedisStore store) : IEventPublisher
 {
-    public Task PublishAsync<T>(T message, PublishOptions? options = null, CancellationToken cancellationToken = default)
+    public Task PublishAsync<T>(
+        T message,
+        PublishOptions? options = null,
+        CancellationToken cancellationToken = default)
         where T : class
-        => store.WriteAsync(tx => tx.Publish(message, options?.Headers, options?.EventId),
-            options is null ? null : new() { Durability = options.Durability, IsRepeatable = options.IsRepeatable }, cancellationToken);
+    {
+        TransactionOptions? transaction = null;
+        if (options is not null)
+        {
+            transaction = new TransactionOptions
+            {
+                Durability = options.Durability,
+                IsRepeatable = options.IsRepeatable,
+            };
+        }
 
-    public Task ScheduleAsync<T>(T message, TimeSpan delay, string? key = null, CancellationToken cancellationToken = default)
+        return store.WriteAsync(
+            tx => tx.Publish(message, options?.Headers, options?.EventId),
+            transaction,
+            cancellationToken);
+    }
+
+    public Task ScheduleAsync<T>(
+        T message,
+        TimeSpan delay,
+        string? key = null,
+        CancellationToken cancellationToken = default)
         where T : class
         => store.WriteAsync(tx => tx.Schedule(message, delay, key), null, cancellationToken);
 
-    public Task ScheduleAsync<T>(T message, DateTimeOffset dueAt, string? key = null, CancellationToken cancellationToken = default)
+    public Task ScheduleAsync<T>(
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        CancellationToken cancellationToken = default)
         where T : class
         => store.WriteAsync(tx => tx.Schedule(message, dueAt, key), null, cancellationToken);
 

@@ -32,17 +32,22 @@ public interface IRedisStore
     /// </exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     Task<TResult> TransactAsync<TResult>(
-        Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
-    Task<TResult> TransactAsync<TResult>(Func<IRedisTransaction, Task<TResult>> transaction, CancellationToken cancellationToken)
+    Task<TResult> TransactAsync<TResult>(
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        CancellationToken cancellationToken)
         => TransactAsync(transaction, null, cancellationToken);
 
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
     [OverloadResolutionPriority(1)]
     Task TransactAsync(
-        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
     Task TransactAsync(Func<IRedisTransaction, Task> transaction, CancellationToken cancellationToken)
@@ -51,20 +56,26 @@ public interface IRedisStore
     /// <summary>Commits changes that do not depend on any record.</summary>
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
     Task WriteAsync(
-        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+        Action<IRedisTransaction> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Does the same as <c>TransactAsync</c>. Without this overload, an async lambda would compile to a method that nobody awaits.
     /// </summary>
     /// <inheritdoc cref="TransactAsync{TResult}(Func{IRedisTransaction, Task{TResult}}, TransactionOptions?, CancellationToken)"/>
     Task WriteAsync(
-        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => TransactAsync(transaction, options, cancellationToken);
 
     /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     Task WriteAsync<TValue>(
-        Func<IRedisTransaction, TValue> transaction, object? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, TValue> transaction,
+        object? options = null,
+        CancellationToken cancellationToken = default)
         where TValue : struct => throw new NotSupportedException(TransactionFunction.NotAwaited);
 
     /// <summary>Returns the current value of a record; null if it does not exist.</summary>
@@ -114,14 +125,21 @@ public interface IRedisStore
     /// <exception cref="InvalidOperationException">The index is not built yet, or the caller is the function of a transaction.</exception>
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index, object? value = null, string? cursor = null, int count = 100, bool descending = false,
+        string index,
+        object? value = null,
+        string? cursor = null,
+        int count = 100,
+        bool descending = false,
         CancellationToken cancellationToken = default)
         where T : class;
 
     /// <summary>Returns the id and the record that have a unique value; null if none. This is a transaction of its own.</summary>
     /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
     Task<KeyValuePair<string, T>?> FindAsync<T>(
-        string index, object value, string? partitionKey = null, CancellationToken cancellationToken = default)
+        string index,
+        object value,
+        string? partitionKey = null,
+        CancellationToken cancellationToken = default)
         where T : class
         => TransactAsync(tx => tx.FindAsync<T>(index, value, partitionKey), null, cancellationToken);
 

@@ -14,7 +14,12 @@ internal interface IStorage
     Task<CommitOutcome> CommitAsync(Commit commit);
 
     /// <summary>Returns the entries of one partition's index that follow <paramref name="after"/>.</summary>
-    Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken);
+    Task<IndexEntry[]> ListAsync(
+        string key,
+        IndexEntry? after,
+        int count,
+        bool descending,
+        CancellationToken cancellationToken);
 
     /// <summary>Returns the keys of strings that start with a prefix, in batches. A key can appear twice.</summary>
     IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken);
@@ -27,19 +32,6 @@ internal interface IStorage
 
     /// <summary>Returns the key of a lease that a commit can check; null for any other lease.</summary>
     string? KeyOf(ILease lease);
-}
-
-/// <summary>The value of a key.</summary>
-/// <param name="Version">
-/// A random text that each write replaces; empty if the key does not exist. A counter would not do, because after a failover it can return
-/// to a number that stood for another value.
-/// </param>
-/// <param name="Value">The value; null if the key does not exist.</param>
-internal readonly record struct StoredValue(string Version, ReadOnlyMemory<byte>? Value)
-{
-    public const int VersionLength = 16;
-
-    public static StoredValue Missing { get; } = new("", null);
 }
 
 /// <summary>The result of a commit.</summary>

@@ -32,8 +32,13 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
     /// <summary>Returns the latest value of a key, committed or not; null if it is unknown or the round has ended.</summary>
     public Task<StoredValue>? Peek(string key)
     {
-        var isRunning = !_isClosed && Volatile.Read(ref _users) > 0;
-        return isRunning && Cache.Find(key) is { IsCompletedSuccessfully: true } value ? value : null;
+        if (_isClosed || Volatile.Read(ref _users) <= 0)
+        {
+            return null;
+        }
+
+        var value = Cache.Find(key);
+        return value is { IsCompletedSuccessfully: true } ? value : null;
     }
 
     public bool Holds(string name) => Leases.Exists(lease => lease.Resource == name);
@@ -51,11 +56,13 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
         {
             return false;
         }
+
         // Commits with another durability travel separately, so they could overtake those whose writes they have read.
         if (_isClosed || callDurability != durability || !locks.All(Holds))
         {
             return false;
         }
+
         for (var users = Volatile.Read(ref _users); users > 0; users = Volatile.Read(ref _users))
         {
             if (Interlocked.CompareExchange(ref _users, users + 1, users) == users)
@@ -63,6 +70,7 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
                 return true;
             }
         }
+
         return false;
     }
 
@@ -76,10 +84,17 @@ internal sealed class LockRound(IStorage storage, Durability? durability, long l
             Cache.Set(key, write.Stored);
             _writtenKeys.Add(key);
         }
+
         return outcome;
     }
 
-    public Task LeaveAsync() => Interlocked.Decrement(ref _users) > 0
-        ? Task.CompletedTask
-        : Task.WhenAll(Leases.Select(lease => lease.DisposeAsync().AsTask()));
+    public Task LeaveAsync()
+    {
+        if (Interlocked.Decrement(ref _users) > 0)
+        {
+            return Task.CompletedTask;
+        }
+
+        return Task.WhenAll(Leases.Select(lease => lease.DisposeAsync().AsTask()));
+    }
 }

@@ -27,6 +27,7 @@ internal sealed class ReadCache(Func<string, Task<StoredValue>> readAsync)
                 value = readAsync(key);
                 _values[key] = value;
             }
+
             return value;
         }
     }

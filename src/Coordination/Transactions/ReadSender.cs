@@ -13,7 +13,11 @@ internal sealed class ReadSender
     public ReadSender(RedisDeployment deployment)
     {
         _deployment = deployment;
-        _batcher = new(static read => read.Key.Length, SendAsync) { MaxDelay = TimeSpan.FromMilliseconds(1), YieldsFirst = true };
+        _batcher = new(static read => read.Key.Length, SendAsync)
+        {
+            MaxDelay = TimeSpan.FromMilliseconds(1),
+            YieldsFirst = true,
+        };
     }
 
     /// <summary>Returns the value of a key or a <see cref="HashField"/>.</summary>
@@ -21,24 +25,17 @@ internal sealed class ReadSender
     {
         if (HashField.Parse(key) is { } field)
         {
-            return await RunAsync(
-                field.Key, database => database.HashGetAsync(field.Key, field.Name, CommandFlags.DemandMaster), cancellationToken)
-                .ConfigureAwait(false);
+            return await GetFieldAsync(field, cancellationToken).ConfigureAwait(false);
         }
+
         try
         {
             if (Interlocked.Increment(ref _underWay) == 1)
             {
                 return await GetAloneAsync(key, cancellationToken).ConfigureAwait(false);
             }
-            return await _deployment.PrimaryOf(key).TraceAsync(script: null, span =>
-            {
-                span?.SetCommands(["MGET"]);
-                var read = new Read(key);
-                // Keys of one type and partition are in one slot, and need the same permission.
-                _batcher.Add(key[..key.IndexOf('}', StringComparison.Ordinal)], read);
-                return new ValueTask<RedisValue>(read.Task.WaitAsync(cancellationToken));
-            }).ConfigureAwait(false);
+
+            return await GetInBatchAsync(key, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
@@ -52,19 +49,45 @@ internal sealed class ReadSender
     private Task<RedisValue> GetAloneAsync(string key, CancellationToken cancellationToken)
         => RunAsync(key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), cancellationToken);
 
+    private Task<RedisValue> GetFieldAsync(HashField field, CancellationToken cancellationToken)
+    {
+        return RunAsync(
+            field.Key,
+            database => database.HashGetAsync(field.Key, field.Name, CommandFlags.DemandMaster),
+            cancellationToken);
+    }
+
+    private ValueTask<RedisValue> GetInBatchAsync(string key, CancellationToken cancellationToken)
+    {
+        return _deployment.PrimaryOf(key).TraceAsync(script: null, span =>
+        {
+            span?.SetCommands(["MGET"]);
+
+            // Keys of one type and partition are in one slot, and need the same permission.
+            var prefix = key[..key.IndexOf('}', StringComparison.Ordinal)];
+            var read = new Read(key);
+            _batcher.Add(prefix, read);
+            return new ValueTask<RedisValue>(read.Task.WaitAsync(cancellationToken));
+        });
+    }
+
     private async Task SendAsync(List<Read> reads)
     {
         try
         {
+            var first = reads[0];
             if (reads.Count == 1)
             {
-                reads[0].SetResult(await GetAloneAsync(reads[0].Key, CancellationToken.None).ConfigureAwait(false));
+                var value = await GetAloneAsync(first.Key, CancellationToken.None).ConfigureAwait(false);
+                first.SetResult(value);
                 return;
             }
-            RedisKey[] keys = [.. reads.Select(read => (RedisKey)read.Key)];
+
+            RedisKey[] keys = [.. reads.Select(read => read.Key)];
             var values = await RunAsync(
-                reads[0].Key, database => database.StringGetAsync(keys, CommandFlags.DemandMaster), CancellationToken.None)
-                .ConfigureAwait(false);
+                first.Key,
+                database => database.StringGetAsync(keys, CommandFlags.DemandMaster),
+                CancellationToken.None).ConfigureAwait(false);
             for (var i = 0; i < values.Length; i++)
             {
                 reads[i].SetResult(values[i]);
@@ -73,16 +96,23 @@ internal sealed class ReadSender
         catch (RedisServerException) when (reads.Count > 1)
         {
             // Perhaps the user may not read one of the keys.
-            reads.ForEach(read => _ = SendAsync([read]));
+            foreach (var read in reads)
+            {
+                _ = SendAsync([read]);
+            }
         }
         catch (Exception e)
         {
-            reads.ForEach(read => read.SetException(e));
+            foreach (var read in reads)
+            {
+                read.SetException(e);
+            }
         }
     }
 
     // Callers continue on the thread pool, so that one function cannot delay the others.
-    private sealed class Read(string key) : TaskCompletionSource<RedisValue>(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Read(string key)
+        : TaskCompletionSource<RedisValue>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public string Key => key;
     }

@@ -16,11 +16,7 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
     /// <summary>Returns a record, or null if it does not exist.</summary>
     public async Task<FoundRecord?> FindAsync(string name, string id, CancellationToken cancellationToken)
     {
-        RedisKey layoutKey = $"{name}:partitions";
-        var layout = (string?)await deployment.RunAsync(
-            layoutKey, database => database.StringGetAsync(layoutKey, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-            .ConfigureAwait(false);
-        var partitions = PartitionLayout.Parse(layout?.Split('\t', '\n')[0] ?? "");
+        var partitions = await ReadPartitionsAsync(name, cancellationToken).ConfigureAwait(false);
         var tag = partitions?.TagOf(id) ?? HashTag.Default;
         var key = $"{name}:{tag}:{id}";
         var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
@@ -28,8 +24,10 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
         {
             return null;
         }
-        var history = await ReadHistoryAsync($"{name}:history:{tag}:{id}", Memberships.Of(record).Version, cancellationToken)
-            .ConfigureAwait(false);
+
+        var historyKey = $"{name}:history:{tag}:{id}";
+        var version = Memberships.Of(record).Version;
+        var history = await ReadHistoryAsync(historyKey, version, cancellationToken).ConfigureAwait(false);
         return new FoundRecord(partitions, new StoredEvent(id, default, FieldsOf(record.Json.Span)), history);
     }
 
@@ -40,13 +38,29 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
         {
             return new() { ["value"] = value.GetRawText() };
         }
-        return value.EnumerateObject().ToDictionary(
-            property => property.Name,
-            property => property.Value.ValueKind == JsonValueKind.String ? property.Value.GetString()! : property.Value.GetRawText());
+
+        return value.EnumerateObject().ToDictionary(property => property.Name, property => TextOf(property.Value));
+    }
+
+    private static string TextOf(JsonElement value)
+        => value.ValueKind == JsonValueKind.String ? value.GetString()! : value.GetRawText();
+
+    private async Task<Partitions?> ReadPartitionsAsync(string name, CancellationToken cancellationToken)
+    {
+        RedisKey key = $"{name}:partitions";
+        var layout = await deployment.RunAsync(
+            key,
+            database => database.StringGetAsync(key, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
+        return PartitionLayout.Parse(layout.ToString().Split('\t', '\n')[0]);
     }
 
     /// <summary>Returns the last events of a history, oldest first. A history can be long, and its events can be large.</summary>
-    private async Task<List<StoredEvent>> ReadHistoryAsync(string key, long lastVersion, CancellationToken cancellationToken)
+    private async Task<List<StoredEvent>> ReadHistoryAsync(
+        string key,
+        long lastVersion,
+        CancellationToken cancellationToken)
     {
         List<StoredEvent> history = [];
         var bytes = 0;
@@ -58,11 +72,13 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
             {
                 break;
             }
+
             var fields = FieldsOf(json.Span);
             var occurredAt = DateTimeOffset.Parse(fields[StreamFields.OccurredAt], CultureInfo.InvariantCulture);
             history.Insert(0, new StoredEvent(field.Name, occurredAt, fields));
             bytes += json.Length;
         }
+
         return history;
     }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
@@ -17,34 +18,81 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
 
     private readonly RecordType _type = store.Records.Of<T>();
     private readonly HashSet<string> _unreadable = new(StringComparer.Ordinal);
-    private long _rewritten;
 
     public async Task<RewriteResult> RunAsync(CancellationToken cancellationToken)
     {
         UnitOfWork.Suppress();
-        var begun = await IndexCatalog.BeginBuildAsync(store, _type, cancellationToken).ConfigureAwait(false);
+        await store.Storage.EnsureAsync(_type.Layout, store: true, cancellationToken).ConfigureAwait(false);
+
+        var mark = Guid.NewGuid().ToString("N");
+        var begun = await ChangeCatalogsAsync((catalog, _) => catalog.BeginBuild(mark), cancellationToken)
+            .ConfigureAwait(false);
+
         // A scan can miss keys during a failover or while slots move, so the last pass must find nothing to do.
+        long total = 0;
         for (var pass = 0; pass < MaxPasses; pass++)
         {
-            var before = _rewritten;
-            _unreadable.Clear();
-            await foreach (var keys in store.Storage.ScanAsync(_type.Name + ":{", cancellationToken).ConfigureAwait(false))
-            {
-                var results = await Task.WhenAll(keys.Select(key => RewriteAsync(key, cancellationToken))).ConfigureAwait(false);
-                _rewritten += results.Count(isRewritten => isRewritten);
-            }
-            if (_rewritten > before)
+            var rewritten = await RewriteAllAsync(cancellationToken).ConfigureAwait(false);
+            total += rewritten;
+            if (rewritten > 0)
             {
                 continue;
             }
+
             // A new index would lack the unreadable records.
             if (_unreadable.Count == 0)
             {
-                await IndexCatalog.FinishBuildAsync(store, _type, begun, cancellationToken).ConfigureAwait(false);
+                await ChangeCatalogsAsync((catalog, number) => catalog.FinishBuild(begun[number]), cancellationToken)
+                    .ConfigureAwait(false);
             }
-            return new RewriteResult(_rewritten, [.. _unreadable]);
+
+            return new RewriteResult(total, [.. _unreadable]);
         }
-        throw new InvalidOperationException($"Other code keeps writing '{_type.Name}' in another form. Upgrade all instances first.");
+
+        throw new InvalidOperationException(
+            $"Other code keeps writing '{_type.Name}' in another form. Upgrade all instances first.");
+    }
+
+    /// <summary>Changes the catalog of each partition, and returns their new entries.</summary>
+    private Task<string[][]> ChangeCatalogsAsync(
+        Func<IndexCatalog, int, string[]> change,
+        CancellationToken cancellationToken)
+    {
+        IMarkStore raw = store;
+        var transactions = _type.Layout.Tags.Select((tag, number) => raw.TransactAsync(
+            work: null,
+            tx => ChangeAsync((Transaction)tx, tag, number),
+            options: null,
+            cancellationToken));
+        return Task.WhenAll(transactions);
+
+        async Task<string[]> ChangeAsync(Transaction tx, string tag, int number)
+        {
+            var catalog = await tx.ReadCatalogAsync(_type, tag).ConfigureAwait(false);
+            var entries = change(catalog, number);
+            if (!entries.SequenceEqual(catalog.Entries))
+            {
+                var text = string.Join(' ', entries);
+                var value = text == _type.Layout.FirstIndexes ? null : Encoding.UTF8.GetBytes(text);
+                tx.Write(IndexCatalog.KeyOf(_type, tag), value, timeToLive: null);
+            }
+
+            return entries;
+        }
+    }
+
+    private async Task<long> RewriteAllAsync(CancellationToken cancellationToken)
+    {
+        _unreadable.Clear();
+        long rewritten = 0;
+        await foreach (var keys in store.Storage.ScanAsync(_type.Name + ":{", cancellationToken).ConfigureAwait(false))
+        {
+            var rewrites = keys.Select(key => RewriteAsync(key, cancellationToken));
+            var results = await Task.WhenAll(rewrites).ConfigureAwait(false);
+            rewritten += results.Count(isRewritten => isRewritten);
+        }
+
+        return rewritten;
     }
 
     private async Task<bool> RewriteAsync(string key, CancellationToken cancellationToken)
@@ -54,19 +102,24 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
         {
             return false;
         }
+
         try
         {
             if (_type.Options.Fold is not null)
             {
                 // The shape does not reveal a changed function.
-                return await store.TransactAsync(tx => ((Transaction)tx).FoldAgainAsync(_type, id), null, cancellationToken)
+                return await store
+                    .TransactAsync(tx => ((Transaction)tx).FoldAgainAsync(_type, id), null, cancellationToken)
                     .ConfigureAwait(false);
             }
+
             var value = await store.Storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
-            if (StoredRecord.Parse(key, value.Value) is not { } stored || _type.IsCurrent(stored))
+            var stored = StoredRecord.Parse(key, value.Value);
+            if (stored is null || _type.IsCurrent(stored))
             {
                 return false;
             }
+
             return await store.TransactAsync(tx => RewriteAsync(tx, id), null, cancellationToken).ConfigureAwait(false);
         }
         catch (InvalidDataException e)
@@ -79,6 +132,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
                     _unreadable.Add(id);
                 }
             }
+
             return false;
         }
     }
@@ -89,6 +143,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
         {
             return false;
         }
+
         tx.Set(id, record);
         return true;
     }
@@ -101,7 +156,10 @@ internal sealed class RewriteService<T>(IRedisStore store, ILogger<RedisStore> l
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         var result = await store.RewriteAsync<T>(stoppingToken).ConfigureAwait(false);
-        logger.LogInformation("The rewrite of {Type} has ended. It changed {Rewritten} records; {Unreadable} are unreadable.",
-            typeof(T), result.Rewritten, result.UnreadableIds.Count);
+        logger.LogInformation(
+            "The rewrite of {Type} has ended. It changed {Rewritten} records; {Unreadable} are unreadable.",
+            typeof(T),
+            result.Rewritten,
+            result.UnreadableIds.Count);
     }
 }

@@ -6,11 +6,14 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Stores each record as a Redis string: its version, a space, and a <see cref="StoredRecord"/>.</summary>
-internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults) : IStorage
+internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults)
+    : IStorage
 {
     private const int HeaderLength = StoredValue.VersionLength + 1;
 
-    private static readonly RedisScript s_list = RedisScript.Load<RedisStorage>("list-index", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_list = RedisScript
+        .Load<RedisStorage>("list-index", repeatable: true)
+        .ForAnyRegion();
 
     private readonly ReadSender _reads = new(deployment);
     private readonly CommitSender _commits = new(deployment, writer, defaults);
@@ -22,16 +25,26 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             return StoredValue.Missing;
         }
-        if (text.Length < HeaderLength || text[StoredValue.VersionLength] != ' ' || !Ascii.IsValid(text.AsSpan(0, HeaderLength)))
+
+        if (!HasHeader(text))
         {
-            throw new InvalidDataException($"The key '{HashField.Parse(key)?.Key ?? key}' does not contain a record of this library.");
+            var name = HashField.Parse(key)?.Key ?? key;
+            throw new InvalidDataException($"The key '{name}' does not contain a record of this library.");
         }
-        return new StoredValue(Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength), text.AsMemory(HeaderLength));
+
+        var version = Encoding.ASCII.GetString(text, 0, StoredValue.VersionLength);
+        return new StoredValue(version, text.AsMemory(HeaderLength));
     }
 
-    public async Task<TimeSpan?> TimeToLiveAsync(string key) => await deployment
-        .RunAsync(key, database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster), repeatable: true, CancellationToken.None)
-        .AsReadAsync().ConfigureAwait(false);
+    public async Task<TimeSpan?> TimeToLiveAsync(string key)
+    {
+        var reading = deployment.RunAsync(
+            key,
+            database => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster),
+            repeatable: true,
+            CancellationToken.None);
+        return await reading.AsReadAsync().ConfigureAwait(false);
+    }
 
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
@@ -39,45 +52,67 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             return CommitOutcome.Applied;
         }
+
         var leases = commit.Leases.ConvertAll(lease => LeaseQueue.QueuedLease.Of(lease, deployment)!);
         var refusals = await _commits.SendAsync(Encode(commit, leases)).ConfigureAwait(false);
+
         // The receipt now rejects any earlier attempt that is still on its way.
-        leases.ForEach(static lease => lease.EndWrite());
+        foreach (var lease in leases)
+        {
+            lease.EndWrite();
+        }
+
         if (refusals.Length == 0)
         {
             return CommitOutcome.Applied;
         }
-        var failed = Array.ConvertAll(refusals.Split(' '), number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
+
+        var failed = Array.ConvertAll(
+            refusals.Split(' '),
+            number => int.Parse(number, CultureInfo.InvariantCulture) - 1);
         if (failed[0] < leases.Count)
         {
             leases[failed[0]].Lose();
             return new CommitOutcome([], commit.Leases[failed[0]]);
         }
+
         string[] checkedNames = [.. commit.Reads.Keys, .. commit.FreeLocks, .. commit.Shapes.Keys];
         return new CommitOutcome(Array.ConvertAll(failed, check => checkedNames[check - leases.Count]));
     }
 
     public async Task<IndexEntry[]> ListAsync(
-        string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
+        string key,
+        IndexEntry? after,
+        int count,
+        bool descending,
+        CancellationToken cancellationToken)
     {
-        var reply = (RedisValue[])(await deployment.EvaluateAsync(
-            s_list, [key], after is null ? [count, descending] : [count, descending, after.Score, after.Id], cancellationToken)
-            .AsReadAsync().ConfigureAwait(false))!;
-        return [.. reply.Chunk(2).Select(entry => new IndexEntry((double)entry[1], entry[0]!))];
+        RedisValue[] arguments = after is null ? [count, descending] : [count, descending, after.Score, after.Id];
+        var reply = await deployment.EvaluateAsync(s_list, [key], arguments, cancellationToken)
+            .AsReadAsync()
+            .ConfigureAwait(false);
+
+        var idsAndScores = (RedisValue[])reply!;
+        return [.. idsAndScores.Chunk(2).Select(entry => new IndexEntry((double)entry[1], entry[0]!))];
     }
 
-    public async IAsyncEnumerable<string[]> ScanAsync(string prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<string[]> ScanAsync(
+        string prefix,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var pattern = string.Concat(prefix.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}")) + "*";
+        var escaped = prefix.Select(character => char.IsAscii(character) ? $"\\{character}" : $"{character}");
+        var pattern = string.Concat(escaped) + "*";
         foreach (var primary in deployment.Primaries)
         {
             var cursor = "0";
             do
             {
                 object[] arguments = [cursor, "MATCH", pattern, "COUNT", 200, "TYPE", "string"];
-                var reply = await primary.RunAsync(
-                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-                    .AsReadAsync().ConfigureAwait(false);
+                var scanning = primary.RunAsync(
+                    database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
+                    repeatable: true,
+                    cancellationToken);
+                var reply = await scanning.AsReadAsync().ConfigureAwait(false);
                 cursor = (string)reply[0]!;
                 yield return (string[])reply[1]!;
             }
@@ -93,15 +128,49 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     public string? KeyOf(ILease lease) => LeaseQueue.QueuedLease.Of(lease, deployment)?.Key;
 
+    private static bool HasHeader(byte[] text)
+        => text.Length >= HeaderLength
+            && text[StoredValue.VersionLength] == ' '
+            && Ascii.IsValid(text.AsSpan(0, HeaderLength));
+
     private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
     /// <summary>Makes consumers read fewer entries at a time for a week, because Redis cannot limit a read by its size.</summary>
     private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
     {
-        if (fields.Sum(field => field.Length()) is > ReadSize.LargeEntry and var bytes)
+        var bytes = fields.Sum(field => field.Length());
+        if (bytes > ReadSize.LargeEntry)
         {
-            call.Add("ZADD", StreamKeys.LargestOf(stream), "GT", bytes, "bytes");
-            call.Add("PEXPIRE", StreamKeys.LargestOf(stream), Milliseconds(TimeSpan.FromDays(7)));
+            var key = StreamKeys.LargestOf(stream);
+            call.Add("ZADD", key, "GT", bytes, "bytes");
+            call.Add("PEXPIRE", key, Milliseconds(TimeSpan.FromDays(7)));
+        }
+    }
+
+    private static void AddWrite(CommitCall call, Change.Write write)
+    {
+        if (write.Stored.Value is not { } value)
+        {
+            call.Add("DEL", write.Key);
+            return;
+        }
+
+        byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
+        if (HashField.Parse(write.Key) is { } field)
+        {
+            call.Add("HSET", field.Key, field.Name, text);
+        }
+        else if (write.KeepsTimeToLive)
+        {
+            call.Add("SET", write.Key, text, "KEEPTTL");
+        }
+        else if (write.TimeToLive is { } time)
+        {
+            call.Add("SET", write.Key, text, "PX", Milliseconds(time));
+        }
+        else
+        {
+            call.Add("SET", write.Key, text);
         }
     }
 
@@ -112,24 +181,29 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             return false;
         }
+
         if (commit.Reads.Count == 0)
         {
             return true;
         }
+
         // A single read is consistent by itself, but the replicas may not have its value yet.
-        var durability = commit.Durability ?? await defaults.ForAsync(commit.Partition, CancellationToken.None).ConfigureAwait(false);
+        var durability = commit.Durability
+            ?? await defaults.ForAsync(commit.Partition, CancellationToken.None).ConfigureAwait(false);
         return durability == Durability.Memory;
     }
 
     private CommitCall Encode(Commit commit, List<LeaseQueue.QueuedLease> leases)
     {
         var call = new CommitCall(commit);
+
         // The checks come first and in this order, because the reply contains only their numbers.
         foreach (var lease in leases)
         {
             // The server rejects any holder that does not match the lease.
             call.Add("holds", lease.Key, lease.TryBeginWrite() ?? "lost");
         }
+
         foreach (var (key, version) in commit.Reads)
         {
             if (HashField.Parse(key) is { } field)
@@ -137,8 +211,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add("unchanged-field", field.Key, field.Name, version);
                 continue;
             }
+
             call.Add("unchanged", key, version);
         }
+
         foreach (var name in commit.FreeLocks)
         {
             var keys = LeaseKeys.Of(name);
@@ -146,14 +222,17 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             call.Add("free", keys.Lease);
             call.Keys.AddRange(keys.Queue, absent is null ? keys.Queue : absent);
         }
+
         foreach (var (key, shape) in commit.Shapes)
         {
             call.Add("shaped", key, shape);
         }
+
         foreach (var change in commit.Writes.Values.Concat(commit.Changes))
         {
             Add(call, change);
         }
+
         return call;
     }
 
@@ -161,42 +240,19 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     {
         switch (change)
         {
-            case Change.Write { Stored.Value: { } value } write:
-                byte[] text = [.. Encoding.ASCII.GetBytes(write.Stored.Version), (byte)' ', .. value.Span];
-                if (HashField.Parse(write.Key) is { } field)
-                {
-                    call.Add("HSET", field.Key, field.Name, text);
-                    break;
-                }
-                if (write.KeepsTimeToLive)
-                {
-                    call.Add("SET", write.Key, text, "KEEPTTL");
-                    break;
-                }
-                call.Add("SET", write.Key, write.TimeToLive is { } time ? [text, "PX", Milliseconds(time)] : [text]);
-                break;
-            case Change.Write:
-                call.Add("DEL", change.Key);
+            case Change.Write write:
+                AddWrite(call, write);
                 break;
             case Change.Append append:
-                call.Add("XADD", append.Key, ["*", .. append.Fields]);
-                ReportSize(call, append.Key, append.Fields);
-                if (append.WakesReaders)
-                {
-                    call.Add("wake", null, deployment.ChannelPrefix + StreamKeys.ChannelOf(append.Key));
-                }
+                AddEvent(call, append);
                 break;
             case Change.Schedule timer:
-                var schedule = StreamKeys.ScheduleOf(timer.Key);
-                var due = timer.Delay is { } delay ? Milliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
-                call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null,
-                    deployment.ChannelPrefix + StreamKeys.ChannelOf(timer.Key));
-                call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
-                ReportSize(call, timer.Key, timer.Fields);
+                AddTimer(call, timer);
                 break;
             case Change.Unschedule timer:
-                call.Add("ZREM", StreamKeys.ScheduleOf(timer.Key)[0]!, timer.Timer);
-                call.Add("HDEL", StreamKeys.ScheduleOf(timer.Key)[1]!, timer.Timer);
+                var schedule = StreamKeys.ScheduleOf(timer.Key);
+                call.Add("ZREM", schedule[0]!, timer.Timer);
+                call.Add("HDEL", schedule[1]!, timer.Timer);
                 break;
             case Change.Index { Score: { } score } index:
                 call.Add("ZADD", index.Key, score, index.Id);
@@ -205,7 +261,8 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add("ZREM", index.Key, index.Id);
                 break;
             case Change.Send send:
-                call.Add(send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH", null, deployment.ChannelPrefix + send.Key, send.Payload);
+                var command = send.Channel.IsSharded ? "SPUBLISH" : "PUBLISH";
+                call.Add(command, key: null, deployment.ChannelPrefix + send.Key, send.Payload);
                 break;
             case Change.Expire { TimeToLive: { } period }:
                 call.Add("PEXPIRE", change.Key, Milliseconds(period));
@@ -217,4 +274,25 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported on Redis.");
         }
     }
+
+    private void AddEvent(CommitCall call, Change.Append append)
+    {
+        call.Add("XADD", append.Key, ["*", .. append.Fields]);
+        ReportSize(call, append.Key, append.Fields);
+        if (append.WakesReaders)
+        {
+            call.Add("wake", key: null, ChannelOf(append.Key));
+        }
+    }
+
+    private void AddTimer(CommitCall call, Change.Schedule timer)
+    {
+        var schedule = StreamKeys.ScheduleOf(timer.Key);
+        var due = timer.Delay is { } delay ? Milliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
+        call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
+        call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
+        ReportSize(call, timer.Key, timer.Fields);
+    }
+
+    private string ChannelOf(string stream) => deployment.ChannelPrefix + StreamKeys.ChannelOf(stream);
 }

@@ -11,7 +11,11 @@ internal sealed partial class RedisStore
     private const int MaxListRounds = 50;
 
     public async Task<Page<KeyValuePair<string, T>>> ListAsync<T>(
-        string index, object? value = null, string? cursor = null, int count = 100, bool descending = false,
+        string index,
+        object? value = null,
+        string? cursor = null,
+        int count = 100,
+        bool descending = false,
         CancellationToken cancellationToken = default)
         where T : class
     {
@@ -21,12 +25,7 @@ internal sealed partial class RedisStore
         var declared = type.IndexOf(index, isUnique: false);
         var list = declared.ListOf(value, id: null, records.Json);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
-        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
-        var catalogs = type.Layout.Tags.Select(tag => storage.ReadAsync(IndexCatalog.KeyOf(type, tag), cancellationToken));
-        foreach (var stored in await Task.WhenAll(catalogs).ConfigureAwait(false))
-        {
-            new IndexCatalog(type, stored).ThrowIfNotBuilt(declared);
-        }
+        await ThrowIfNotBuiltAsync(type, declared, cancellationToken).ConfigureAwait(false);
 
         var keys = type.Layout.Tags.Select(tag => type.IndexKeyOf(list, tag)).ToList();
         List<KeyValuePair<string, T>> items = [];
@@ -35,20 +34,27 @@ internal sealed partial class RedisStore
         for (var round = 0; round < MaxListRounds && hasMore && items.Count < count; round++)
         {
             var size = round == 0 ? count : Math.Max(count, 100);
-            var parts = await Task.WhenAll(keys.Select(key => storage.ListAsync(key, after, size + 1, descending, cancellationToken)))
-                .ConfigureAwait(false);
+            var pages = keys.Select(key => storage.ListAsync(key, after, size + 1, descending, cancellationToken));
+            var parts = await Task.WhenAll(pages).ConfigureAwait(false);
             var found = parts.SelectMany(entries => entries).ToList();
-            var entries = (descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order)).Take(size).ToList();
-            var reads = entries.ConvertAll(entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
+            var ordered = descending ? found.OrderDescending(IndexEntry.Order) : found.Order(IndexEntry.Order);
+            var entries = ordered.Take(size).ToList();
+            var reads = entries.ConvertAll(
+                entry => storage.ReadAsync(type.KeyOf(entry.Id), cancellationToken).Observed());
+
             var used = 0;
-            for (; used < entries.Count && items.Count < count; used++)
+            while (used < entries.Count && items.Count < count)
             {
                 after = entries[used];
                 await AddAsync(after.Id, reads[used]).ConfigureAwait(false);
+                used++;
             }
+
             hasMore = used < found.Count;
         }
-        return new(items, hasMore ? after!.ToCursor() : null) { UnreadableIds = unreadable };
+
+        var next = hasMore ? after!.ToCursor() : null;
+        return new(items, next) { UnreadableIds = unreadable };
 
         async Task AddAsync(string id, Task<StoredValue> read)
         {
@@ -56,7 +62,8 @@ internal sealed partial class RedisStore
             try
             {
                 // The entry may belong to a record that has expired, and another record may have its id by now.
-                var record = StoredRecord.Parse(key, (await read.ConfigureAwait(false)).Value);
+                var stored = await read.ConfigureAwait(false);
+                var record = StoredRecord.Parse(key, stored.Value);
                 if (Memberships.Of(record).Lists.Contains(list) && type.Read(key, record!) is T item)
                 {
                     items.Add(KeyValuePair.Create(id, item));
@@ -64,20 +71,25 @@ internal sealed partial class RedisStore
             }
             catch (InvalidDataException e)
             {
-                logger.LogWarning(e, "The page of the index {Index} leaves out {Key}, which cannot be read.", index, key);
+                logger.LogWarning(
+                    e,
+                    "A page of the index {Index} leaves out the unreadable record {Key}.",
+                    index,
+                    key);
                 unreadable.Add(id);
             }
         }
     }
 
     public async IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(
-        string id, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        string id,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
         where T : class
     {
         var count = await CountEventsAsync<T>(id, cancellationToken).ConfigureAwait(false);
         var type = records.Of<T>();
         var fold = RecordFold.Of(type);
-        var history = fold.ReadAsync(type, id, count, events, key => storage.ReadAsync(key, cancellationToken), isStrict: false);
+        var history = fold.ReadAsync(type, id, count, events, ReaderFor(cancellationToken), isStrict: false);
         await foreach (var entry in history.ConfigureAwait(false))
         {
             yield return entry;
@@ -94,8 +106,22 @@ internal sealed partial class RedisStore
         }
 
         var type = records.Of<T>();
-        var folding = RecordFold.Of(type).FoldAsync(type, id, version, events, key => storage.ReadAsync(key, cancellationToken));
-        return (T?)await folding.ConfigureAwait(false);
+        var fold = RecordFold.Of(type);
+        return (T?)await fold.FoldAsync(type, id, version, events, ReaderFor(cancellationToken)).ConfigureAwait(false);
+    }
+
+    private Func<string, Task<StoredValue>> ReaderFor(CancellationToken cancellationToken)
+        => key => storage.ReadAsync(key, cancellationToken);
+
+    private async Task ThrowIfNotBuiltAsync(RecordType type, RecordIndex index, CancellationToken cancellationToken)
+    {
+        await storage.EnsureAsync(type.Layout, store: false, cancellationToken).ConfigureAwait(false);
+
+        var reads = type.Layout.Tags.Select(tag => storage.ReadAsync(IndexCatalog.KeyOf(type, tag), cancellationToken));
+        foreach (var stored in await Task.WhenAll(reads).ConfigureAwait(false))
+        {
+            new IndexCatalog(type, stored).ThrowIfNotBuilt(index);
+        }
     }
 
     private Task<long> CountEventsAsync<T>(string id, CancellationToken cancellationToken)
@@ -110,7 +136,8 @@ internal sealed partial class RedisStore
     {
         if (FunctionScope.IsInside)
         {
-            throw new InvalidOperationException("A transaction would not notice a change of this list. Read it before the transaction. To "
+            throw new InvalidOperationException(
+                "A transaction would not notice a change of this list. Read it before the transaction. To "
                 + "enforce a limit, keep the count in a record; see docs/records.md.");
         }
     }

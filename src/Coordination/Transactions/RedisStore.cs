@@ -7,7 +7,12 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Starts a <see cref="TransactionCall{T}"/> for each transaction, and reads records outside of transactions.</summary>
 internal sealed partial class RedisStore(
-    IStorage storage, ILeaseProvider leases, RecordTypes records, EventTypes events, ChannelTypes channels, TimeProvider clock,
+    IStorage storage,
+    ILeaseProvider leases,
+    RecordTypes records,
+    EventTypes events,
+    ChannelTypes channels,
+    TimeProvider clock,
     ILogger logger) : IRedisStore, IMarkStore
 {
     private const int MaxPage = 1000;
@@ -37,43 +42,69 @@ internal sealed partial class RedisStore(
     public LeaseTelemetry Telemetry { get; } = new("lease", logger);
 
     public Task<TResult> TransactAsync<TResult>(
-        Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
         TransactionFunction.Validate(transaction);
-        var call = new TransactionCall<TResult>(this, transaction, options ?? s_defaults) { Work = UnitOfWork.Of(options ?? s_defaults) };
+        var call = new TransactionCall<TResult>(this, transaction, options ?? s_defaults)
+        {
+            Work = UnitOfWork.Of(options ?? s_defaults),
+        };
         return Start(call, options, cancellationToken);
     }
 
     public Task TransactAsync(
-        Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => TransactAsync(UnitOfWork.WithoutResult(transaction), options, cancellationToken);
 
     public Task WriteAsync(
-        Action<IRedisTransaction> transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Action<IRedisTransaction> transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default)
         => TransactAsync(TransactionFunction.From(transaction), options, cancellationToken);
 
     Task<T> IMarkStore.TransactAsync<T>(
-        UnitOfWork? work, Func<IRawTransaction, Task<T>> function, TransactionOptions? options, CancellationToken cancellationToken)
+        UnitOfWork? work,
+        Func<IRawTransaction, Task<T>> function,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
-        var call = new TransactionCall<T>(this, function, options ?? s_defaults) { Work = work, UsesMarks = true };
+        var call = new TransactionCall<T>(this, function, options ?? s_defaults)
+        {
+            Work = work,
+            UsesMarks = true,
+        };
         return Start(call, options, cancellationToken);
     }
 
     async Task<ReadOnlyMemory<byte>?> IMarkStore.PeekAsync(string key, CancellationToken cancellationToken)
-        => (await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false)).Value;
+    {
+        var stored = await storage.ReadAsync(key, cancellationToken).ConfigureAwait(false);
+        return stored.Value;
+    }
 
     async Task<string[]> IMarkStore.ListUpToAsync(string key, double maxScore, CancellationToken cancellationToken)
     {
-        var entries = await storage.ListAsync(key, null, 100, descending: false, cancellationToken).ConfigureAwait(false);
+        var entries = await storage.ListAsync(key, after: null, count: 100, descending: false, cancellationToken)
+            .ConfigureAwait(false);
         return [.. entries.Where(entry => entry.Score <= maxScore).Select(entry => entry.Id)];
     }
 
     public Task<T?> GetAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class
-        => !FunctionScope.IsInside ? ReadAsync<T>(id, cancellationToken)
-            : throw new InvalidOperationException("A transaction would not notice a change of this record. Read it with the transaction's "
-                + "own GetAsync, or before the transaction.");
+    {
+        if (FunctionScope.IsInside)
+        {
+            throw new InvalidOperationException(
+                "A transaction would not notice a change of this record. Read it with the transaction's own "
+                + "GetAsync, or before the transaction.");
+        }
+
+        return ReadAsync<T>(id, cancellationToken);
+    }
 
     private async Task<T?> ReadAsync<T>(string id, CancellationToken cancellationToken)
         where T : class
@@ -92,22 +123,30 @@ internal sealed partial class RedisStore(
     public ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default)
         => storage.DefaultDurabilityAsync(cancellationToken);
 
-    private static Task<T> Start<T>(TransactionCall<T> call, TransactionOptions? options, CancellationToken cancellationToken)
+    private static Task<T> Start<T>(
+        TransactionCall<T> call,
+        TransactionOptions? options,
+        CancellationToken cancellationToken)
     {
         options?.Validate();
         if (FunctionScope.IsInside)
         {
-            throw new InvalidOperationException("A transaction's function may run again, so it cannot start another transaction or use "
+            throw new InvalidOperationException(
+                "A transaction's function may run again, so it cannot start another transaction or use "
                 + "IEventPublisher. Use the methods of its IRedisTransaction instead.");
         }
+
         return RunAsync(call, cancellationToken);
     }
 
     private static async Task<T> RunAsync<T>(TransactionCall<T> call, CancellationToken cancellationToken)
     {
         // Without a parent, each transaction of a background loop would start its own trace.
-        using var span = CommandSpan.IsWanted ? CoordinationDiagnostics.ActivitySource.StartActivity("transaction") : null;
-        var (start, outcome) = (Stopwatch.GetTimestamp(), "failed");
+        using var span = CommandSpan.IsWanted
+            ? CoordinationDiagnostics.ActivitySource.StartActivity("transaction")
+            : null;
+        var start = Stopwatch.GetTimestamp();
+        var outcome = "failed";
         try
         {
             var result = await call.RunAsync(cancellationToken).ConfigureAwait(false);
@@ -121,12 +160,25 @@ internal sealed partial class RedisStore(
         }
         finally
         {
-            span?.DisplayName = SpanNameOf(call.LastRun, call.UsesMarks);
-            span?.SetTag("redis.transaction.runs", call.Runs);
-            span?.SetTag("redis.transaction.locks", call.NamedLocks.Length == 0 ? null : string.Join(' ', call.NamedLocks));
+            if (span is not null)
+            {
+                Describe(call, span);
+            }
+
             s_conflicts.Add(Math.Max(0, call.Runs - 1));
-            s_duration.Record(Stopwatch.GetElapsedTime(start).TotalSeconds,
+            s_duration.Record(
+                Stopwatch.GetElapsedTime(start).TotalSeconds,
                 new KeyValuePair<string, object?>("redis.transaction.outcome", outcome));
+        }
+    }
+
+    private static void Describe<T>(TransactionCall<T> call, Activity span)
+    {
+        span.DisplayName = SpanNameOf(call.LastRun, call.UsesMarks);
+        span.SetTag("redis.transaction.runs", call.Runs);
+        if (call.NamedLocks.Length > 0)
+        {
+            span.SetTag("redis.transaction.locks", string.Join(' ', call.NamedLocks));
         }
     }
 
@@ -137,15 +189,18 @@ internal sealed partial class RedisStore(
         {
             return "transaction";
         }
+
         var names = new SortedSet<string>(run.Commit.Records.Select(RecordType.NameIn), StringComparer.Ordinal);
         if (names.Count == 0)
         {
             names.UnionWith(run.Layouts.Select(layout => layout.Name));
         }
+
         if (names.Count == 0 && usesMarks)
         {
             names.Add("marks");
         }
+
         return $"transaction {string.Join(", ", names)}".TrimEnd();
     }
 }

@@ -13,23 +13,27 @@ internal sealed partial class Transaction
         var fold = RecordFold.Of(type);
         var key = type.KeyOf(id);
         var earlier = await ReadFoldedAsync(type, key).ConfigureAwait(false);
+
         // Concurrent appends must see each other, so nothing is awaited from here on.
         lock (_lock)
         {
             var own = RecordWrites.GetValueOrDefault(key);
             if (own is { Json: null })
             {
-                throw new InvalidOperationException($"This transaction deletes '{key}'. Begin its new history in another transaction.");
+                throw new InvalidOperationException(
+                    $"This transaction deletes '{key}'. Begin its new history in another transaction.");
             }
+
             var version = own?.HistoryVersion ?? Memberships.Of(earlier).Version;
             if (expectedVersion is { } expected && expected != version)
             {
                 throw new VersionConflictException(expected, version);
             }
-            var state = own is null ? null : type.Schema.Deserialize(own.Json);
-            state ??= earlier is null ? null : type.Read(key, earlier);
+
+            var state = own is null ? type.Read<object>(key, earlier) : type.Schema.Deserialize(own.Json);
             var json = type.Serialize(fold.Apply(state, message));
             var fields = PublishEntry(message, headers: null, eventId: null);
+
             version++;
             Write(RecordFold.AddressOf(type, id, version), RecordFold.Encode(fields), timeToLive: null);
             WriteRecord(new RecordWrite(type, id, json, TimeToLive: null) { HistoryVersion = version });
@@ -58,14 +62,19 @@ internal sealed partial class Transaction
         {
             return false;
         }
+
         if (earlier.Version > type.Options.Version)
         {
-            throw new InvalidDataException($"The record '{key}' has the newer version {earlier.Version}. Upgrade this instance.");
+            throw new InvalidDataException(
+                $"The record '{key}' has the newer version {earlier.Version}. Upgrade this instance.");
         }
+
         if (type.HasUnknownProperties(earlier))
         {
-            throw new InvalidDataException($"The record '{key}' has unknown properties. Upgrade this instance, or increase the Version.");
+            throw new InvalidDataException(
+                $"The record '{key}' has unknown properties. Upgrade this instance, or increase the Version.");
         }
+
         // Events never change, so the commit needs to check only the record.
         var fold = RecordFold.Of(type);
         var version = Memberships.Of(earlier).Version;
@@ -75,8 +84,12 @@ internal sealed partial class Transaction
         {
             return false;
         }
+
         _isFoldingAgain = true;
-        WriteRecord(new RecordWrite(type, id, json, TimeToLive: null, IsReplacement: true) { HistoryVersion = version });
+        WriteRecord(new RecordWrite(type, id, json, TimeToLive: null, IsReplacement: true)
+        {
+            HistoryVersion = version,
+        });
         return true;
     }
 
@@ -87,12 +100,15 @@ internal sealed partial class Transaction
             Enter(key);
             commit.Records.Add(key);
         }
+
         var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
         if (earlier is not null && Memberships.Of(earlier).Version == 0)
         {
-            throw new InvalidDataException($"'{key}' was written without a history. Delete it, and then append its first event.");
+            throw new InvalidDataException(
+                $"'{key}' was written without a history. Delete it, and then append its first event.");
         }
+
         return earlier;
     }
 
@@ -105,7 +121,8 @@ internal sealed partial class Transaction
         }
         else if (write.HistoryVersion == 0 && earlierVersion > 0)
         {
-            throw new InvalidOperationException($"'{write.Type.KeyOf(write.Id)}' has a history, so only AppendAsync may change it.");
+            throw new InvalidOperationException(
+                $"'{write.Type.KeyOf(write.Id)}' has a history, so only AppendAsync may change it.");
         }
     }
 }

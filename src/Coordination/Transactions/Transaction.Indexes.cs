@@ -15,35 +15,24 @@ internal sealed partial class Transaction
         var declared = type.IndexOf(index, isUnique: true);
         if (declared.IsPerPartitionKey == (partitionKey is null))
         {
-            throw new ArgumentException("Pass a partition key if, and only if, the index is UniquePerPartitionKey.", nameof(partitionKey));
+            throw new ArgumentException(
+                "Pass a partition key if, and only if, the index is UniquePerPartitionKey.",
+                nameof(partitionKey));
         }
+
         var list = declared.ListOf(value, partitionKey, store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
-        (await ReadCatalogAsync(type, tag).ConfigureAwait(false)).ThrowIfNotBuilt(declared);
+        var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
+        catalog.ThrowIfNotBuilt(declared);
 
-        // The indexes do not contain the changes of this transaction yet.
-        RecordWrite[] own;
-        lock (_lock)
+        if (await FindHolderAsync(type, tag, list).ConfigureAwait(false) is not { } id)
         {
-            own = [.. RecordWrites.Values.Where(write => write.Type == type)];
+            return null;
         }
-        var id = Array.Find(own, write => PlacesOf(write).Exists(place => place.List == list))?.Id;
-        if (id is null)
-        {
-            id = await ReadHolderAsync(type, tag, list).ConfigureAwait(false);
-            if (id is null || Array.Exists(own, write => write.Id == id))
-            {
-                return null;
-            }
-            // The holder may have expired, and another record may have its id by now.
-            var holder = await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false);
-            if (!Memberships.Of(holder).Lists.Contains(list))
-            {
-                return null;
-            }
-        }
-        return KeyValuePair.Create(id, (await GetAsync<T>(id).ConfigureAwait(false))!);
+
+        var record = await GetAsync<T>(id).ConfigureAwait(false);
+        return KeyValuePair.Create(id, record!);
     }
 
     /// <summary>Reads the catalog. A first run uses the copy of this process, because the commit checks it.</summary>
@@ -60,11 +49,13 @@ internal sealed partial class Transaction
             stored = await cache.GetAsync(key).ConfigureAwait(false);
             type.Catalogs[tag] = stored;
         }
+
         lock (_lock)
         {
             Enter(key);
             commit.Reads.TryAdd(key, stored.Version);
         }
+
         return new IndexCatalog(type, stored);
     }
 
@@ -74,7 +65,8 @@ internal sealed partial class Transaction
         var parts = note.Split('\n', 2);
         var id = parts[1];
         var tag = type.TagOf(id);
-        var current = Memberships.Of(await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false));
+        var record = await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false);
+        var current = Memberships.Of(record);
         foreach (var list in parts[0].Split(' ').Except(current.Lists))
         {
             if (!RecordIndex.IsUniqueList(list) || await ReadHolderAsync(type, tag, list).ConfigureAwait(false) == id)
@@ -82,9 +74,45 @@ internal sealed partial class Transaction
                 Leave(type, id, list);
             }
         }
+
         // The record may still exist, because Redis has its own clock.
-        var soon = now.AddSeconds(10).ToUnixTimeMilliseconds();
-        Index(type.SweepKeyOf(tag), note, current.SweepNoteOf(id) == note ? Math.Max(soon, current.ExpiresAt!.Value) : null);
+        double? nextSweep = null;
+        if (current.SweepNoteOf(id) == note)
+        {
+            var soon = now.AddSeconds(10).ToUnixTimeMilliseconds();
+            nextSweep = Math.Max(soon, current.ExpiresAt!.Value);
+        }
+
+        Index(type.SweepKeyOf(tag), note, nextSweep);
+    }
+
+    /// <summary>Returns the id of the record that has a unique value; null if there is none.</summary>
+    private async Task<string?> FindHolderAsync(RecordType type, string tag, string list)
+    {
+        // The indexes do not contain the changes of this transaction yet.
+        RecordWrite[] own;
+        lock (_lock)
+        {
+            own = [.. RecordWrites.Values.Where(write => write.Type == type)];
+        }
+
+        foreach (var write in own)
+        {
+            if (PlacesOf(write).Exists(place => place.List == list))
+            {
+                return write.Id;
+            }
+        }
+
+        var id = await ReadHolderAsync(type, tag, list).ConfigureAwait(false);
+        if (id is null || Array.Exists(own, write => write.Id == id))
+        {
+            return null;
+        }
+
+        // The holder may have expired, and another record may have its id by now.
+        var holder = await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false);
+        return Memberships.Of(holder).Lists.Contains(list) ? id : null;
     }
 
     /// <summary>Throws unless this process knows all indexes of a record that it writes.</summary>
@@ -98,54 +126,88 @@ internal sealed partial class Transaction
             commit.AbsentWithLock[RecordType.LockOf(type.KeyOf(write.Id))] = IndexCatalog.KeyOf(type, tag);
             return;
         }
-        (await ReadCatalogAsync(type, tag).ConfigureAwait(false)).ThrowIfAnyIsUnknown();
+
+        var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
+        catalog.ThrowIfAnyIsUnknown();
     }
 
     /// <summary>Changes the indexes and the history of a record, and returns the text to store with it.</summary>
     private async ValueTask<string> UpdateMembershipsAsync(string key, RecordWrite write, StoredRecord? earlier)
     {
         var type = write.Type;
+
         // A record with this shape needs no check: the rewrite that builds another index has yet to visit it.
         var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
         if (!hasOwnShape)
         {
             await CheckCatalogAsync(write).ConfigureAwait(false);
         }
-        if (type.Options.Upkeep.Length == 0 && string.IsNullOrEmpty(earlier?.Memberships))
+
+        if (!type.Options.HasMemberships && string.IsNullOrEmpty(earlier?.Memberships))
         {
             return "";
         }
+
         var before = Memberships.Of(earlier);
         CompleteHistory(write, before.Version);
-        var tag = type.TagOf(write.Id);
+        var lists = await UpdateListsAsync(key, write, earlier, before.Lists).ConfigureAwait(false);
+
+        long? expiresAt = null;
+        if (lists.Length > 0)
+        {
+            expiresAt = await ExpiryOfAsync(key, write, earlier is not null, before).ConfigureAwait(false);
+        }
+
+        var after = new Memberships(lists, expiresAt, write.HistoryVersion);
+        var sweepKey = type.SweepKeyOf(type.TagOf(write.Id));
+        if (before.SweepNoteOf(write.Id) is { } oldNote)
+        {
+            Index(sweepKey, oldNote, score: null);
+        }
+
+        if (after.SweepNoteOf(write.Id) is { } note)
+        {
+            Index(sweepKey, note, expiresAt);
+        }
+
+        return after.ToString();
+    }
+
+    /// <summary>Moves a record from its earlier lists to its new ones, and returns these.</summary>
+    private async ValueTask<string[]> UpdateListsAsync(
+        string key,
+        RecordWrite write,
+        StoredRecord? earlier,
+        string[] earlierLists)
+    {
+        var type = write.Type;
         var places = PlacesOf(write);
         string[] lists = [.. places.Select(place => place.List)];
-        foreach (var list in before.Lists.Except(lists))
+        foreach (var list in earlierLists.Except(lists))
         {
             Leave(type, write.Id, list);
         }
-        foreach (var place in places.Where(place => place.Index.OrderOf is not null || !before.Lists.Contains(place.List)))
+
+        foreach (var place in places)
         {
-            if (!place.Index.IsUnique)
+            if (place.Index.OrderOf is null && earlierLists.Contains(place.List))
             {
-                Index(type.IndexKeyOf(place.List, tag), write.Id, place.Score);
                 continue;
             }
-            await CheckClaimAsync(key, write, earlier, place).ConfigureAwait(false);
-            (_claims ??= []).Add((type, write.Id, place));
+
+            if (place.Index.IsUnique)
+            {
+                await CheckClaimAsync(key, write, earlier, place).ConfigureAwait(false);
+                _claims ??= [];
+                _claims.Add((type, write.Id, place));
+            }
+            else
+            {
+                Index(type.IndexKeyOf(place.List, type.TagOf(write.Id)), write.Id, place.Score);
+            }
         }
 
-        var expiresAt = lists.Length == 0 ? null : await ExpiryOfAsync(key, write, earlier is not null, before).ConfigureAwait(false);
-        var after = new Memberships(lists, expiresAt, write.HistoryVersion);
-        if (before.SweepNoteOf(write.Id) is { } oldNote)
-        {
-            Index(type.SweepKeyOf(tag), oldNote, score: null);
-        }
-        if (after.SweepNoteOf(write.Id) is { } note)
-        {
-            Index(type.SweepKeyOf(tag), note, expiresAt);
-        }
-        return after.ToString();
+        return lists;
     }
 
     /// <summary>Throws if a record takes a new value in a unique index that is not built, and so cannot show that it is free.</summary>
@@ -153,11 +215,13 @@ internal sealed partial class Transaction
     {
         var type = write.Type;
         var catalog = await ReadCatalogAsync(type, type.TagOf(write.Id)).ConfigureAwait(false);
+
         // A rewrite visits all records, so it finds each duplicate itself.
         if (catalog.IsBuilt(place.Index) || _isFoldingAgain)
         {
             return;
         }
+
         if (earlier is null || place.Index.Place(type.Read(key, earlier), write.Id, store.Records.Json) != place)
         {
             catalog.ThrowIfNotBuilt(place.Index);
@@ -171,39 +235,56 @@ internal sealed partial class Transaction
         {
             return before.ExpiresAt;
         }
+
         if (timeToLive is null && exists)
         {
             timeToLive = await store.Storage.TimeToLiveAsync(key).ConfigureAwait(false);
         }
+
         if (timeToLive is not { } time || time == Timeout.InfiniteTimeSpan)
         {
             return null;
         }
+
         return store.Clock.GetUtcNow().ToUnixTimeMilliseconds() + (long)Math.Ceiling(time.TotalMilliseconds);
     }
 
     /// <summary>Gives the unique values to their records. Call it after all records have their final memberships.</summary>
     private async ValueTask ClaimUniqueValuesAsync()
     {
-        _claims?.ForEach(claim => Prefetch(claim.Type.IndexKeyOf(claim.Place.List, Partition!)));
-        foreach (var (type, id, place) in _claims ?? [])
+        if (_claims is null)
+        {
+            return;
+        }
+
+        foreach (var (type, _, place) in _claims)
+        {
+            Prefetch(type.IndexKeyOf(place.List, Partition!));
+        }
+
+        foreach (var (type, id, place) in _claims)
         {
             var holder = await ReadHolderAsync(type, Partition!, place.List).ConfigureAwait(false);
             if (holder is not null && holder != id)
             {
                 var key = type.KeyOf(holder);
                 var value = await ReadAsync(key).ConfigureAwait(false);
-                if (value is { } bytes && Memberships.Of(StoredRecord.Parse(key, bytes)).Lists.Contains(place.List))
+                var memberships = Memberships.Of(StoredRecord.Parse(key, value));
+                if (memberships.Lists.Contains(place.List))
                 {
                     throw new DuplicateValueException(type.Name, place.Index.Name, id, holder);
                 }
             }
+
             Write(type.IndexKeyOf(place.List, Partition!), Encoding.UTF8.GetBytes(id), timeToLive: null);
         }
     }
 
     private async Task<string?> ReadHolderAsync(RecordType type, string tag, string list)
-        => await ReadAsync(type.IndexKeyOf(list, tag)).ConfigureAwait(false) is { } id ? Encoding.UTF8.GetString(id.Span) : null;
+    {
+        var value = await ReadAsync(type.IndexKeyOf(list, tag)).ConfigureAwait(false);
+        return value is { } id ? Encoding.UTF8.GetString(id.Span) : null;
+    }
 
     private List<Placement> PlacesOf(RecordWrite write)
     {
@@ -211,8 +292,10 @@ internal sealed partial class Transaction
         {
             return [];
         }
+
         var record = write.Type.Schema.Deserialize(write.Json);
-        var places = write.Type.Options.Indexes.Values.Select(index => index.Place(record, write.Id, store.Records.Json));
+        var places = write.Type.Options.Indexes.Values
+            .Select(index => index.Place(record, write.Id, store.Records.Json));
         return [.. places.OfType<Placement>()];
     }
 
@@ -224,6 +307,7 @@ internal sealed partial class Transaction
             Write(key, value: null, timeToLive: null);
             return;
         }
+
         Index(key, id, score: null);
     }
 }

@@ -47,6 +47,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             Enter(key);
             commit.Records.Add(key);
         }
+
         var value = await ReadAsync(key).ConfigureAwait(false);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
         var stored = StoredRecord.Parse(key, value);
@@ -59,6 +60,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
                 _partlyRead.Add(key);
             }
         }
+
         return record;
     }
 
@@ -70,11 +72,14 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(time, TimeSpan.Zero, nameof(timeToLive));
         }
+
         var type = store.Records.Of<T>();
         if (type.Options.Fold is not null)
         {
-            throw new InvalidOperationException($"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
+            throw new InvalidOperationException(
+                $"A '{type.Name}' is the fold of its events, so only AppendAsync may change it.");
         }
+
         WriteRecord(new RecordWrite(type, id, type.Serialize(value), timeToLive));
     }
 
@@ -93,20 +98,33 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             ArgumentException.ThrowIfNullOrWhiteSpace(eventId);
         }
+
         PublishEntry(message, headers, eventId);
     }
 
-    public void Schedule<T>(T message, TimeSpan delay, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+    public void Schedule<T>(
+        T message,
+        TimeSpan delay,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null)
         where T : class
     {
         var now = store.Clock.GetUtcNow();
         ArgumentOutOfRangeException.ThrowIfGreaterThan(delay, DateTimeOffset.MaxValue - now);
         ArgumentOutOfRangeException.ThrowIfEqual(delay, Timeout.InfiniteTimeSpan);
-        delay = delay < TimeSpan.Zero ? TimeSpan.Zero : delay;
+        if (delay < TimeSpan.Zero)
+        {
+            delay = TimeSpan.Zero;
+        }
+
         Schedule(message, now + delay, delay, key, headers);
     }
 
-    public void Schedule<T>(T message, DateTimeOffset dueAt, string? key = null, IReadOnlyDictionary<string, string>? headers = null)
+    public void Schedule<T>(
+        T message,
+        DateTimeOffset dueAt,
+        string? key = null,
+        IReadOnlyDictionary<string, string>? headers = null)
         where T : class
         => Schedule(message, dueAt, null, key, headers);
 
@@ -145,7 +163,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
 
     public void Expire(string key, TimeSpan? timeToLive) => Add(new Change.Expire(key, timeToLive), layout: null);
 
-    public void Index(string key, string member, double? score) => Add(new Change.Index(key, member, score), layout: null);
+    public void Index(string key, string member, double? score)
+        => Add(new Change.Index(key, member, score), layout: null);
 
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(string key)
     {
@@ -156,6 +175,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
                 return own.Stored.Value;
             }
         }
+
         return await ReadStoredAsync(key).ConfigureAwait(false);
     }
 
@@ -168,6 +188,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             ThrowIfClosed();
             commit.Reads[key] = stored.Version;
         }
+
         return stored.Value;
     }
 
@@ -177,7 +198,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         lock (_lock)
         {
             Enter(key);
-            commit.Writes[key] = new Change.Write(key, value is null ? StoredValue.Missing : new(version, value), timeToLive);
+            var stored = value is null ? StoredValue.Missing : new(version, value);
+            commit.Writes[key] = new Change.Write(key, stored, timeToLive);
         }
     }
 
@@ -186,16 +208,19 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     public async Task FenceAsync(ILease lease)
     {
         var key = string.Create(CultureInfo.InvariantCulture, $"fence:{Partition}:{lease.Permit}:{lease.Resource}");
-        var seen = await ReadAsync(key).ConfigureAwait(false) is { } text ? long.Parse(text.Span, CultureInfo.InvariantCulture) : 0;
+        var stored = await ReadAsync(key).ConfigureAwait(false);
+        var seen = stored is { } text ? long.Parse(text.Span, CultureInfo.InvariantCulture) : 0;
         if (seen > lease.FencingToken || !lease.IsHeld)
         {
             throw lease.ReportFenceRejection();
         }
+
         // Writing the same token again would make the concurrent transactions of one holder conflict.
         if (HasChanges && seen < lease.FencingToken)
         {
             // Lease names can contain ids, so these keys must expire. No holder is paused for a month.
-            Write(key, Encoding.UTF8.GetBytes(lease.FencingToken.ToString(CultureInfo.InvariantCulture)), TimeSpan.FromDays(30));
+            var token = lease.FencingToken.ToString(CultureInfo.InvariantCulture);
+            Write(key, Encoding.UTF8.GetBytes(token), TimeSpan.FromDays(30));
         }
     }
 
@@ -208,17 +233,20 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             writes = [.. RecordWrites];
         }
+
         foreach (var (key, write) in writes)
         {
             ThrowIfMoved(key, write, writes);
-            if (commit.IsFirstRun && write.Type.Options.Upkeep.Length == 0 && cache.Find(key) is null)
+            if (commit.IsFirstRun && !write.Type.Options.HasMemberships && cache.Find(key) is null)
             {
                 // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
                 commit.Shapes[key] = write.Type.Shape;
                 continue;
             }
+
             Prefetch(key);
         }
+
         foreach (var (key, write) in writes)
         {
             if (commit.Shapes.ContainsKey(key))
@@ -226,10 +254,12 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
                 await CheckCatalogAsync(write).ConfigureAwait(false);
                 continue;
             }
+
             var earlier = await ReadEarlierAsync(key).ConfigureAwait(false);
             var memberships = await UpdateMembershipsAsync(key, write, earlier).ConfigureAwait(false);
             Store(key, write, earlier, memberships);
         }
+
         await ClaimUniqueValuesAsync().ConfigureAwait(false);
     }
 
@@ -245,6 +275,7 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             commit.Changes.Clear();
             Layouts.Clear();
         }
+
         EndSpans(isSent: false);
     }
 
@@ -268,13 +299,25 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             }
             else if (!isSent)
             {
-                (span.IsAllDataRequested, span.ActivityTraceFlags) = (false, ActivityTraceFlags.None);
+                span.IsAllDataRequested = false;
+                span.ActivityTraceFlags = ActivityTraceFlags.None;
             }
+
             span.EndDetached();
         }
     }
 
     private static string NewId() => Guid.CreateVersion7().ToString();
+
+    private static bool IsValidTimerKey(string key, string? partitionKey)
+    {
+        if (key.Length == 0)
+        {
+            return false;
+        }
+
+        return partitionKey is null || Partitions.KeyIn(key) == Partitions.KeyIn(partitionKey);
+    }
 
     /// <summary>Publishes an event, and returns the fields of its entry.</summary>
     private RedisValue[] PublishEntry(object message, IReadOnlyDictionary<string, string>? headers, string? eventId)
@@ -282,44 +325,63 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         var type = store.Events.Of(message.GetType());
         var part = type.PartOf(type.PartitionKeyOf(message));
         var fields = Encode(type, part, message, eventId ?? NewId(), store.Clock.GetUtcNow(), headers);
-        Add(new Change.Append(part.Key, fields, part.Number is not null || type.HasFairnessKey), type.Stream.Layout);
+        var wakesReaders = part.Number is not null || type.HasFairnessKey;
+        Add(new Change.Append(part.Key, fields, wakesReaders), type.Stream.Layout);
         return fields;
     }
 
-    private void Schedule(object message, DateTimeOffset dueAt, TimeSpan? delay, string? key, IReadOnlyDictionary<string, string>? headers)
+    private void Schedule(
+        object message,
+        DateTimeOffset dueAt,
+        TimeSpan? delay,
+        string? key,
+        IReadOnlyDictionary<string, string>? headers)
     {
         ArgumentNullException.ThrowIfNull(message);
         var type = store.Events.Of(message.GetType());
         var partitionKey = type.PartitionKeyOf(message);
-        if (key is not null && (key.Length == 0 || (partitionKey is not null && Partitions.KeyIn(key) != Partitions.KeyIn(partitionKey))))
+        if (key is not null && !IsValidTimerKey(key, partitionKey))
         {
-            throw new ArgumentException($"The key '{key}' is empty, or does not start with the event's partition key. Without that, "
-                + "CancelScheduled could not find the timer.", nameof(key));
+            throw new ArgumentException(
+                $"The key '{key}' is empty, or does not start with the event's partition key. Without that, "
+                + "CancelScheduled could not find the timer.",
+                nameof(key));
         }
+
         // Each event gets a new id. Otherwise, handlers would take a later timer with the same key for a duplicate.
-        var (part, eventId) = (type.PartOf(partitionKey), NewId());
+        var part = type.PartOf(partitionKey);
+        var eventId = NewId();
         var fields = Encode(type, part, message, eventId, dueAt, headers);
         Add(new Change.Schedule(part.Key, $"{type.Name}:{key ?? eventId}", fields, dueAt, delay), type.Stream.Layout);
     }
 
     private RedisValue[] Encode(
-        EventType type, StreamPart part, object message, string eventId, DateTimeOffset at, IReadOnlyDictionary<string, string>? headers)
+        EventType type,
+        StreamPart part,
+        object message,
+        string eventId,
+        DateTimeOffset at,
+        IReadOnlyDictionary<string, string>? headers)
     {
         type.Stream.IsOwned = true;
         var span = StreamMetrics.StartSend(part, eventId);
         Keep(span);
+
         // If nothing listens to the spans of this library, the event carries the caller's trace context.
         return type.Encode(message, eventId, at, headers, span ?? Activity.Current);
     }
 
     private void Keep(Activity? span)
     {
-        if (span is not null)
+        if (span is null)
         {
-            lock (_lock)
-            {
-                (_spans ??= []).Add(span);
-            }
+            return;
+        }
+
+        lock (_lock)
+        {
+            _spans ??= [];
+            _spans.Add(span);
         }
     }
 
@@ -330,9 +392,13 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             if (RecordWrites.TryGetValue(key, out var before))
             {
-                var isReplacement = before.IsReplacement || before.Json is null;
-                write = write with { TimeToLive = write.TimeToLive ?? before.TimeToLive, IsReplacement = isReplacement };
+                write = write with
+                {
+                    TimeToLive = write.TimeToLive ?? before.TimeToLive,
+                    IsReplacement = before.IsReplacement || before.Json is null,
+                };
             }
+
             Store(key, write, earlier: null, memberships: "");
             RecordWrites[key] = write;
             commit.Records.Add(key);
@@ -353,15 +419,18 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             if (other.Value.Type == write.Type && other.Value.Json is not null)
             {
                 throw new InvalidDataException(
-                    $"Nothing was written. The transaction may move '{key}' to '{other.Key}', which would lose properties "
-                    + "that this code does not know. Upgrade this instance.");
+                    $"Nothing was written. The transaction may move '{key}' to '{other.Key}', "
+                    + "which would lose properties that this code does not know. Upgrade this instance.");
             }
         }
     }
 
     /// <summary>Returns the record that a key had before this transaction; null if there was none.</summary>
     private async ValueTask<StoredRecord?> ReadEarlierAsync(string key)
-        => StoredRecord.Parse(key, await ReadStoredAsync(key).ConfigureAwait(false));
+    {
+        var value = await ReadStoredAsync(key).ConfigureAwait(false);
+        return StoredRecord.Parse(key, value);
+    }
 
     private void Store(string key, RecordWrite write, StoredRecord? earlier, string memberships)
     {
@@ -395,19 +464,24 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         {
             return;
         }
+
         if (Partition is null)
         {
-            Partition = commit.Partition = HashTag.Of(key);
+            Partition = HashTag.Of(key);
+            commit.Partition = Partition;
             _firstKey = key;
         }
         else if (HashTag.Of(key) != Partition)
         {
-            throw new PartitionException($"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Add their "
+            throw new PartitionException(
+                $"A transaction must stay in one partition, but it uses '{_firstKey}' and '{key}'. Add their "
                 + "types to one Partition(...) and use the same partition key, or use two transactions.");
         }
+
         if (AllowedPartition is not null && Partition != AllowedPartition)
         {
-            throw new OperationCanceledException("This run of the function is discarded. It runs again when its partition is recorded.");
+            throw new OperationCanceledException(
+                "This run of the function is discarded. It runs again when its partition is recorded.");
         }
     }
 
@@ -415,7 +489,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
     {
         if (_scope.IsClosed)
         {
-            throw new InvalidOperationException("The transaction has ended. Use it only inside its function, and await every read there.");
+            throw new InvalidOperationException(
+                "The transaction has ended. Use it only inside its function, and await every read there.");
         }
     }
 }

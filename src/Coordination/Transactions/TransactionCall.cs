@@ -11,7 +11,10 @@ namespace AspireRedis.Coordination;
 /// its named locks, or else the fair locks of the records that conflicted. After another, it also acquires those of all its records. No
 /// other caller can then overtake it. If the first conflict was on a record that the call only reads, the second run takes no locks either.
 /// </remarks>
-internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Task<T>> function, TransactionOptions options)
+internal sealed class TransactionCall<T>(
+    RedisStore store,
+    Func<Transaction, Task<T>> function,
+    TransactionOptions options)
 {
     // Redis runs no other command during a commit.
     private const int MaxChanges = 10_000;
@@ -28,7 +31,9 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
     private T _result = default!;
 
     /// <summary>Gets the names of the caller's locks, in order.</summary>
-    public string[] NamedLocks { get; } = options.Locks.Count == 0 ? [] : [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
+    public string[] NamedLocks { get; } = options.Locks.Count == 0
+        ? []
+        : [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
 
     /// <summary>Gets the attempt of the handler, job or request that has made the call; null if there is none.</summary>
     public UnitOfWork? Work { get; init; }
@@ -60,6 +65,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
                     ? await TryCommitAsync(turn: null, deadline.Token, cancellationToken).ConfigureAwait(false)
                     : await TryCommitUnderLocksAsync(deadline.Token, cancellationToken).ConfigureAwait(false);
             }
+
             return _result;
         }
         catch (OperationCanceledException e) when (e.CancellationToken == deadline.Token)
@@ -79,13 +85,17 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             return new TransactionTimeoutException(options.Timeout);
         }
+
         return new LeaseNotAcquiredException(
-            _awaitedLock, options.Timeout, "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead.");
+            _awaitedLock,
+            options.Timeout,
+            "If the caller holds this lock, pass its lease in TransactionOptions.Leases instead.");
     }
 
     private async Task<bool> TryCommitUnderLocksAsync(CancellationToken deadline, CancellationToken cancellationToken)
     {
-        var name = Array.Find(NamedLocks.Length > 0 ? NamedLocks : _locks, store.Queue.HasLine) ?? _locks[0];
+        var candidates = NamedLocks.Length > 0 ? NamedLocks : _locks;
+        var name = Array.Find(candidates, store.Queue.HasLine) ?? _locks[0];
         var turn = store.Queue.Join(name, _ticket, LastRun!.Commit.Reads.Keys, _locks, options.Durability);
         var hasCommitted = false;
         try
@@ -95,6 +105,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             {
                 await AcquireAsync(turn.Round!, cancellationToken).ConfigureAwait(false);
             }
+
             _awaitedLock = null;
             turn.Prefetch();
             hasCommitted = await TryCommitAsync(turn, deadline, cancellationToken).ConfigureAwait(false);
@@ -102,17 +113,23 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         }
         finally
         {
-            await turn.LeaveAsync(hasCommitted).WaitAsync(deadline).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await turn.LeaveAsync(hasCommitted)
+                .WaitAsync(deadline)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
     private async Task WaitForTurnAsync(
-        TransactionQueue.Turn turn, string name, CancellationToken deadline, CancellationToken cancellationToken)
+        TransactionQueue.Turn turn,
+        string name,
+        CancellationToken deadline,
+        CancellationToken cancellationToken)
     {
         if (turn.Started.Task.IsCompleted)
         {
             return;
         }
+
         _awaitedLock = name;
         var wait = store.Telemetry.BeginWait(name, Activity.Current);
         try
@@ -144,45 +161,55 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
                     OnlyFencedWrites = true,
                     EvenIfFull = LastRun!.Commit.EvenIfFull,
                 };
-                round.Leases.Add(await store.Leases.AcquireAsync(name, leaseOptions, limit.Token).AsReadAsync().ConfigureAwait(false));
+                var lease = await store.Leases.AcquireAsync(name, leaseOptions, limit.Token)
+                    .AsReadAsync()
+                    .ConfigureAwait(false);
+                round.Leases.Add(lease);
             }
         }
-        catch (Exception e) when (e is LeaseNotAcquiredException || (e is OperationCanceledException && limit.IsCancellationRequested))
+        catch (Exception e) when (e is LeaseNotAcquiredException
+            || (e is OperationCanceledException && limit.IsCancellationRequested))
         {
             cancellationToken.ThrowIfCancellationRequested();
             throw TimedOut();
         }
     }
 
-    private TimeSpan TimeLeft() => TimeSpan.FromTicks(Math.Max(0, (options.Timeout - Stopwatch.GetElapsedTime(_start)).Ticks));
+    private TimeSpan TimeLeft()
+    {
+        var left = options.Timeout - Stopwatch.GetElapsedTime(_start);
+        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+    }
 
     /// <summary>Runs the function once, and commits.</summary>
     /// <returns>false if the function must run again.</returns>
-    private async Task<bool> TryCommitAsync(TransactionQueue.Turn? turn, CancellationToken deadline, CancellationToken cancellationToken)
+    private async Task<bool> TryCommitAsync(
+        TransactionQueue.Turn? turn,
+        CancellationToken deadline,
+        CancellationToken cancellationToken)
     {
         Runs++;
-        var commit = new Commit { Durability = options.Durability, MayExceedMemory = MayExceedMemory, IsFirstRun = Runs == 1 };
-        var transaction = new Transaction(store, commit, turn?.Round!.Cache ?? new ReadCache(key => ReadWithoutLocksAsync(key, commit)));
+        var commit = new Commit
+        {
+            Durability = options.Durability,
+            MayExceedMemory = MayExceedMemory,
+            IsFirstRun = Runs == 1,
+        };
+        var cache = turn?.Round!.Cache ?? new ReadCache(key => ReadWithoutLocksAsync(key, commit));
+        var transaction = new Transaction(store, commit, cache);
         LastRun = transaction;
+
         ExceptionDispatchInfo? error;
         try
         {
-            // The next call must not wait for a function that blocks its thread beyond the timeout.
-            using (turn is null ? default : deadline.UnsafeRegister(_ => _ = turn.LeaveAsync(hasCommitted: false), null))
+            using (LeaveAtDeadline(turn, deadline))
             {
                 error = await RunFunctionAsync(transaction).WaitAsync(deadline).ConfigureAwait(false);
             }
+
             deadline.ThrowIfCancellationRequested();
-            var committing = turn is null ? CommitWithoutLocksAsync(commit) : CommitUnderLocksAsync(commit, turn);
-            if (cancellationToken.CanBeCanceled)
-            {
-                if (UsesMarks)
-                {
-                    Work?.Writes.AddSentCommit(committing);
-                }
-                committing = committing.Observed().WaitAsync(cancellationToken);
-            }
-            var isApplied = await committing.ConfigureAwait(false);
+
+            var isApplied = await CommitAsync(commit, turn, cancellationToken).ConfigureAwait(false);
             transaction.EndSpans(isSent: isApplied);
             if (!isApplied)
             {
@@ -195,12 +222,43 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             transaction.EndSpans(isSent: false, e);
             throw;
         }
+
         error?.Throw();
         if (commit.HasChanges && Work?.FaultAfterWrite?.Invoke() is { } fault)
         {
             throw fault;
         }
+
         return true;
+    }
+
+    // The next call must not wait for a function that blocks its thread beyond the timeout.
+    private static CancellationTokenRegistration LeaveAtDeadline(
+        TransactionQueue.Turn? turn,
+        CancellationToken deadline)
+    {
+        if (turn is null)
+        {
+            return default;
+        }
+
+        return deadline.UnsafeRegister(_ => _ = turn.LeaveAsync(hasCommitted: false), state: null);
+    }
+
+    private Task<bool> CommitAsync(Commit commit, TransactionQueue.Turn? turn, CancellationToken cancellationToken)
+    {
+        var committing = turn is null ? CommitWithoutLocksAsync(commit) : CommitUnderLocksAsync(commit, turn);
+        if (!cancellationToken.CanBeCanceled)
+        {
+            return committing;
+        }
+
+        if (UsesMarks)
+        {
+            Work?.Writes.AddSentCommit(committing);
+        }
+
+        return committing.Observed().WaitAsync(cancellationToken);
     }
 
     private Task<StoredValue> ReadWithoutLocksAsync(string key, Commit commit)
@@ -211,12 +269,14 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             commit.MayHaveUncommittedReads = true;
             return value;
         }
+
         return store.Storage.ReadAsync(key, CancellationToken.None);
     }
 
     private async Task<bool> CommitWithoutLocksAsync(Commit commit)
     {
         RequireFreeLocks(commit);
+
         // Redis does not know the waiters behind the first one of this process.
         IReadOnlyList<string> conflicts = commit.FreeLocks.FindAll(store.Queue.HasLine);
         if (conflicts.Count == 0)
@@ -226,19 +286,25 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             {
                 return true;
             }
+
             if (outcome.LostLease is { } lost)
             {
                 throw lost.ReportFenceRejection();
             }
+
             conflicts = outcome.Conflicts;
         }
+
         if (NamedLocks.Length > 0)
         {
             _locks = NamedLocks;
             return false;
         }
+
         // Calls that only read a record do not conflict with each other, so one change of it must not make them all take turns.
-        var records = commit.Records.Where(key => IsContested(key, conflicts) && (Runs > 1 || commit.Writes.ContainsKey(key)));
+        var records = commit.Records
+            .Where(key => IsContested(key, conflicts))
+            .Where(key => Runs > 1 || commit.Writes.ContainsKey(key));
         _locks = LocksOf(records);
         return false;
     }
@@ -252,8 +318,10 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             _locks = [];
             return false;
         }
+
         commit.Leases.AddRange(round.Leases);
         RequireFreeLocks(commit);
+
         // A conflict on these keys may only mean that an earlier commit of the round has failed. More locks would not help.
         var inherited = commit.Reads.Keys.Where(round.HasWritten).ToList();
         var committing = round.CommitAsync(commit);
@@ -264,17 +332,20 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             throw lost.ReportFenceRejection();
         }
+
         if (!outcome.IsApplied && commit.Records.Except(inherited).Any(key => IsContested(key, outcome.Conflicts)))
         {
             _locks = [.. NamedLocks.Union(LocksOf(commit.Records))];
         }
+
         return outcome.IsApplied;
     }
 
     private static bool IsContested(string record, IReadOnlyList<string> conflicts)
         => conflicts.Contains(record) || conflicts.Contains(RecordType.LockOf(record));
 
-    private static string[] LocksOf(IEnumerable<string> records) => [.. records.Select(RecordType.LockOf).Order(StringComparer.Ordinal)];
+    private static string[] LocksOf(IEnumerable<string> records)
+        => [.. records.Select(RecordType.LockOf).Order(StringComparer.Ordinal)];
 
     /// <summary>Makes a commit check the named locks and those of its written records, unless it holds them.</summary>
     private void RequireFreeLocks(Commit commit)
@@ -283,10 +354,16 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             commit.FreeLocks.AddRange(NamedLocks);
         }
+
         foreach (var key in commit.Writes.Keys)
         {
+            if (!commit.Records.Contains(key))
+            {
+                continue;
+            }
+
             var name = RecordType.LockOf(key);
-            if (commit.Records.Contains(key) && !commit.Leases.Exists(lease => lease.Resource == name))
+            if (!commit.Leases.Exists(lease => lease.Resource == name))
             {
                 commit.FreeLocks.Add(name);
             }
@@ -311,6 +388,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
                 error = ExceptionDispatchInfo.Capture(e);
                 transaction.DiscardChanges();
             }
+
             await FinishAsync(transaction).ConfigureAwait(false);
         }
         catch (Exception e) when (!RedisFailure.IsOutage(e))
@@ -318,6 +396,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
             error = ExceptionDispatchInfo.Capture(e);
             transaction.DiscardChanges();
         }
+
         transaction.Close();
         return error;
     }
@@ -328,6 +407,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             transaction.Use(HashTag.OrDefault(name));
         }
+
         foreach (var lease in options.Leases)
         {
             if (store.Storage.KeyOf(lease) is { } key)
@@ -345,12 +425,15 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         var commit = transaction.Commit;
         if (commit.Writes.Count + commit.Changes.Count > MaxChanges)
         {
-            throw new InvalidOperationException($"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
+            throw new InvalidOperationException(
+                $"A transaction can make at most {MaxChanges} changes. Divide the work into several.");
         }
+
         if (commit.HasChanges && Work is not null)
         {
             Join(Work, commit);
         }
+
         foreach (var lease in options.Leases)
         {
             if (!commit.Leases.Contains(lease))
@@ -359,6 +442,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
                 await transaction.FenceAsync(lease).ConfigureAwait(false);
             }
         }
+
         foreach (var layout in transaction.Layouts)
         {
             await store.Storage.EnsureAsync(layout, store: true, CancellationToken.None).ConfigureAwait(false);
@@ -373,6 +457,7 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
+
         // Otherwise, an instance that has lost its partition could commit an earlier event after a later one.
         if (work.Fence is { } fence && store.Storage.KeyOf(fence) is { } key && HashTag.Of(key) == commit.Partition)
         {

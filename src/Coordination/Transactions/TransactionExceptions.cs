@@ -8,7 +8,10 @@ public sealed class TransactionTimeoutException : CoordinationException
     /// <summary>Initializes a new instance of the <see cref="TransactionTimeoutException"/> class.</summary>
     /// <param name="timeout">The timeout of the transaction.</param>
     public TransactionTimeoutException(TimeSpan timeout)
-        : base(WriteOutcome.NotApplied, FailureCause.Timeout, $"The transaction did not finish within {timeout}, so nothing was committed.")
+        : base(
+            WriteOutcome.NotApplied,
+            FailureCause.Timeout,
+            $"The transaction did not finish within {timeout}, so nothing was committed.")
     {
     }
 }
@@ -22,8 +25,11 @@ public sealed class TransactionRejectedException : CoordinationException
     /// <summary>Initializes a new instance of the <see cref="TransactionRejectedException"/> class.</summary>
     /// <param name="innerException">The server's error.</param>
     public TransactionRejectedException(RedisServerException innerException)
-        : base(WriteOutcome.NotApplied, RedisFailure.IsOutage(innerException) ? FailureCause.Outage : FailureCause.Caller,
-            $"Redis rejected the transaction, so nothing was committed: {innerException?.Message}", innerException)
+        : base(
+            WriteOutcome.NotApplied,
+            RedisFailure.IsOutage(innerException) ? FailureCause.Outage : FailureCause.Caller,
+            $"Redis rejected the transaction, so nothing was committed: {innerException?.Message}",
+            innerException)
     {
     }
 }
@@ -34,7 +40,8 @@ public sealed class TransactionRejectedException : CoordinationException
 /// <param name="id">The id of the record that was set.</param>
 /// <param name="holderId">The id of the record that has the value.</param>
 public sealed class DuplicateValueException(string type, string index, string id, string holderId)
-    : InvalidOperationException($"The {type} '{id}' cannot have the same '{index}' as '{holderId}', so nothing was committed.")
+    : InvalidOperationException(
+        $"The {type} '{id}' cannot have the same '{index}' as '{holderId}', so nothing was committed.")
 {
     /// <summary>Gets the name of the unique index.</summary>
     public string Index => index;

@@ -8,7 +8,8 @@ internal sealed class TransactionQueue(IStorage storage)
 {
     private const int MaxPrefetchedCalls = 128;
 
-    private static readonly Comparer<Turn> s_byTicket = Comparer<Turn>.Create(static (a, b) => a.Ticket.CompareTo(b.Ticket));
+    private static readonly Comparer<Turn> s_byTicket = Comparer<Turn>.Create(
+        static (a, b) => a.Ticket.CompareTo(b.Ticket));
 
     private readonly IStorage _storage = storage;
     private readonly Lock _lock = new();
@@ -55,7 +56,12 @@ internal sealed class TransactionQueue(IStorage storage)
     /// <param name="keys">The keys that the call's last run has read.</param>
     /// <param name="locks">All locks that the next run needs.</param>
     /// <param name="durability">The durability that the call requires for its commit.</param>
-    public Turn Join(string name, long ticket, IEnumerable<string> keys, IReadOnlyList<string> locks, Durability? durability)
+    public Turn Join(
+        string name,
+        long ticket,
+        IEnumerable<string> keys,
+        IReadOnlyList<string> locks,
+        Durability? durability)
     {
         lock (_lock)
         {
@@ -64,6 +70,7 @@ internal sealed class TransactionQueue(IStorage storage)
                 line = new Line(name);
                 _lines[name] = line;
             }
+
             var turn = new Turn(this, line, ticket, keys, locks, durability);
             line.Calls++;
             line.Waiting.Add(turn);
@@ -84,7 +91,12 @@ internal sealed class TransactionQueue(IStorage storage)
 
     /// <summary>The place of one run in a line, from its wait until its commit has ended.</summary>
     internal sealed class Turn(
-        TransactionQueue queue, Line line, long ticket, IEnumerable<string> keys, IReadOnlyList<string> locks, Durability? durability)
+        TransactionQueue queue,
+        Line line,
+        long ticket,
+        IEnumerable<string> keys,
+        IReadOnlyList<string> locks,
+        Durability? durability)
     {
         private bool _hasLeft;
 
@@ -111,6 +123,7 @@ internal sealed class TransactionQueue(IStorage storage)
             {
                 line.Round = new LockRound(queue._storage, durability, Interlocked.Read(ref queue._lastTicket));
             }
+
             Round = line.Round;
             Started.SetResult();
         }
@@ -122,11 +135,13 @@ internal sealed class TransactionQueue(IStorage storage)
             {
                 return;
             }
+
             List<string> wanted = [.. keys];
             lock (queue._lock)
             {
                 wanted.AddRange(line.Waiting.Take(MaxPrefetchedCalls).SelectMany(turn => turn.Keys));
             }
+
             // The spans of these reads do not belong in the trace of this call.
             _ = Background.Start(() => wanted.ConvertAll(key => Round!.Cache.GetAsync(key).Observed()));
         }
@@ -155,12 +170,18 @@ internal sealed class TransactionQueue(IStorage storage)
             {
                 return;
             }
+
             if (!hasCommitted)
             {
                 Round?.Close();
             }
+
             Pass();
-            await (Round?.LeaveAsync() ?? Task.CompletedTask).ConfigureAwait(false);
+            if (Round is not null)
+            {
+                await Round.LeaveAsync().ConfigureAwait(false);
+            }
+
             lock (queue._lock)
             {
                 line.Calls--;

@@ -52,24 +52,7 @@ public sealed partial class RecordBuilder<T>
         {
             throw new ArgumentException($"Version {version} of {typeof(T)} already has a conversion.", nameof(version));
         }
+
         return this;
     }
-}
-
-/// <summary>The conversion from an earlier version of a record type.</summary>
-internal sealed record RecordUpcast(Type Type, Func<object, object> Convert, bool KeepsIndexes);
-
-/// <summary>The settings of a record type.</summary>
-internal sealed partial class RecordDeclaration
-{
-    public string? Name { get; set; }
-
-    public Partitions? Partitions { get; set; }
-
-    public int Version { get; set; } = 1;
-
-    public Dictionary<int, RecordUpcast> Upcasts { get; } = [];
-
-    /// <summary>Gets or sets a description of what the library keeps beside each record, such as indexes.</summary>
-    public string Upkeep { get; set; } = "";
 }

@@ -23,15 +23,22 @@ internal sealed class RecordFold
     public Dictionary<Type, Func<object?, object, object>> Steps { get; } = [];
 
     public static RecordFold Of(RecordType type)
-        => type.Options.Fold ?? throw new InvalidOperationException($"'{type.Name}' has no history. Declare StartsWith and Fold for it.");
+    {
+        return type.Options.Fold
+            ?? throw new InvalidOperationException(
+                $"'{type.Name}' has no history. Declare StartsWith and Fold for it.");
+    }
 
     public static string KeyOf(RecordType type, string id)
     {
         // This character ends the key in the address of a HashField.
         if (id.Contains('\0', StringComparison.Ordinal))
         {
-            throw new ArgumentException("The id of a record with a history must not contain a null character.", nameof(id));
+            throw new ArgumentException(
+                "The id of a record with a history must not contain a null character.",
+                nameof(id));
         }
+
         return $"{type.Name}:history:{type.TagOf(id)}:{id}";
     }
 
@@ -49,20 +56,33 @@ internal sealed class RecordFold
         {
             if (functions.TryGetValue(type, out var function))
             {
-                return function(state, happened) ?? throw new InvalidOperationException($"The fold of {type} has returned null.");
+                return function(state, happened)
+                    ?? throw new InvalidOperationException($"The fold of {type} has returned null.");
             }
         }
-        throw new InvalidOperationException(state is null
-            ? $"The record does not exist, and its type declares no StartsWith for {happened.GetType()}."
-            : $"The record already exists, and its type declares no Fold for {happened.GetType()}.");
+
+        if (state is null)
+        {
+            throw new InvalidOperationException(
+                $"The record does not exist, and its type declares no StartsWith for {happened.GetType()}.");
+        }
+
+        throw new InvalidOperationException(
+            $"The record already exists, and its type declares no Fold for {happened.GetType()}.");
     }
 
     /// <summary>Returns the fold of the first <paramref name="count"/> events of a record; null if the count is 0.</summary>
     /// <exception cref="InvalidDataException">An event is missing, or this code cannot read all of it.</exception>
-    public async Task<object?> FoldAsync(RecordType type, string id, long count, EventTypes events, Func<string, Task<StoredValue>> readAsync)
+    public async Task<object?> FoldAsync(
+        RecordType type,
+        string id,
+        long count,
+        EventTypes events,
+        Func<string, Task<StoredValue>> readAsync)
     {
         object? state = null;
-        await foreach (var entry in ReadAsync(type, id, count, events, readAsync, isStrict: true).ConfigureAwait(false))
+        var history = ReadAsync(type, id, count, events, readAsync, isStrict: true);
+        await foreach (var entry in history.ConfigureAwait(false))
         {
             state = Apply(state, entry.Event);
         }
@@ -87,7 +107,8 @@ internal sealed class RecordFold
         while (version < count)
         {
             var size = (int)Math.Min(EventsPerRead, count - version);
-            var reads = Enumerable.Range(1, size).Select(offset => readAsync(AddressOf(type, id, version + offset)));
+            var reads = Enumerable.Range(1, size)
+                .Select(offset => readAsync(AddressOf(type, id, version + offset)));
             foreach (var stored in await Task.WhenAll(reads).ConfigureAwait(false))
             {
                 version++;
@@ -108,7 +129,11 @@ internal sealed class RecordFold
         }
     }
 
-    private static HistoryEntry DecodeEntry(long version, StoredValue stored, Dictionary<string, EventType> eventTypes, bool isStrict)
+    private static HistoryEntry DecodeEntry(
+        long version,
+        StoredValue stored,
+        Dictionary<string, EventType> eventTypes,
+        bool isStrict)
     {
         var json = stored.Value ?? throw new JsonException("It was deleted.");
         var texts = JsonSerializer.Deserialize(json.Span, HeadersJson.Default.Headers)!;
@@ -141,7 +166,8 @@ internal sealed class RecordFold
 
             if (!known.TryGetValue(name, out var text) || !IsPreserved(field.Value.ToString(), text))
             {
-                throw new JsonException($"This code does not know all of its field '{name}'. Upgrade this instance, or add an Upcast.");
+                throw new JsonException(
+                    $"This code does not know all of its field '{name}'. Upgrade this instance, or add an Upcast.");
             }
         }
     }
@@ -154,7 +180,8 @@ internal sealed class RecordFold
         }
 
         // In an object or a list, a new property may have got its default.
-        return stored is ['{' or '[', ..] && JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is null;
+        return stored is ['{' or '[', ..]
+            && JsonComparison.FindLoss(JsonNode.Parse(stored), JsonNode.Parse(copy)) is null;
     }
 
     private static Dictionary<string, string> ToTexts(IEnumerable<RedisValue> fields)

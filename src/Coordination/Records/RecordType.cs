@@ -20,31 +20,19 @@ internal sealed class RecordType
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or an option is invalid.</exception>
     public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
     {
-        if (options.Upcasts.Keys.Any(earlier => earlier >= options.Version))
-        {
-            throw new InvalidOperationException($"The Version of the record {type} must be above each version in Upcast.");
-        }
-        if (options.Partitions?.Count > 1 && options.Indexes.Values.Any(index => index.IsUnique && !index.IsPerPartitionKey))
-        {
-            throw new InvalidOperationException($"The record {type} has several partitions, so no transaction can check a Unique index. "
-                + "Use UniquePerPartitionKey, or keep the value in a record type without partitions.");
-        }
-        if (options.Fold is { Starts.Count: 0 })
-        {
-            throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
-        }
-        if (options.Indexes.Count > 0 && options.Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
-        {
-            throw new InvalidOperationException(
-                $"The record {type} has indexes, which still contain the values from before its Upcast. Give a new name "
-                + "to each index whose value or order the upcast changes. Then confirm this with 'keepsIndexes: true'.");
-        }
+        Validate(type, options);
+
         Options = options;
         Name = TypeName.Of(type, options.Name);
-        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed: options.Name is not null, options.IndexLabels);
+        var isNamed = options.Name is not null;
+        Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, options.IndexLabels);
         Schema = new Schema(type, json);
-        _earlier = options.Upcasts.ToDictionary(earlier => earlier.Key, earlier => new Schema(earlier.Value.Type, json));
-        Shape = HashOf($"{options.Version} {Schema.Description} {options.Upkeep}");
+        _earlier = options.Upcasts.ToDictionary(
+            earlier => earlier.Key,
+            earlier => new Schema(earlier.Value.Type, json));
+
+        var history = options.Fold is null ? "" : "#";
+        Shape = HashOf($"{options.Version} {Schema.Description} {options.IndexLabels}{history}");
         _shapeWithUnknown = HashOf(Shape);
     }
 
@@ -88,15 +76,22 @@ internal sealed class RecordType
     public string TagOf(string id)
     {
         ArgumentException.ThrowIfNullOrEmpty(id);
+
         // Redis would get the same replacement character for every half of a surrogate pair, so different ids would share a record.
         var status = Utf8.FromUtf16(id, stackalloc byte[MaxIdBytes], out _, out _, replaceInvalidSequences: false);
-        return status switch
+        if (status == OperationStatus.DestinationTooSmall)
         {
-            OperationStatus.Done => Layout.Tags[Layout.NumberOf(id)],
-            OperationStatus.DestinationTooSmall
-                => throw new ArgumentException($"The id of a '{Name}' must not be longer than {MaxIdBytes} bytes.", nameof(id)),
-            _ => throw new ArgumentException($"The id of a '{Name}' must not contain half of a surrogate pair.", nameof(id)),
-        };
+            throw new ArgumentException(
+                $"The id of a '{Name}' must not be longer than {MaxIdBytes} bytes.",
+                nameof(id));
+        }
+
+        if (status != OperationStatus.Done)
+        {
+            throw new ArgumentException($"The id of a '{Name}' must not contain half of a surrogate pair.", nameof(id));
+        }
+
+        return Layout.Tags[Layout.NumberOf(id)];
     }
 
     public string IndexKeyOf(string list, string tag) => $"index:{Name}:{tag}:{list}";
@@ -109,12 +104,18 @@ internal sealed class RecordType
     {
         if (!Options.Indexes.TryGetValue(index, out var declared))
         {
-            throw new ArgumentException($"The record '{Name}' has no index '{index}'. Declare it with Record<T>(...).", nameof(index));
+            throw new ArgumentException(
+                $"The record '{Name}' has no index '{index}'. Declare it with Record<T>(...).",
+                nameof(index));
         }
+
         if (declared.IsUnique != isUnique)
         {
-            throw new ArgumentException($"Use FindAsync if the index '{index}' is unique, and otherwise ListAsync.", nameof(index));
+            throw new ArgumentException(
+                $"Use FindAsync if the index '{index}' is unique, and otherwise ListAsync.",
+                nameof(index));
         }
+
         return declared;
     }
 
@@ -133,6 +134,7 @@ internal sealed class RecordType
         {
             return null;
         }
+
         return KeyOf(id) == key ? id : null;
     }
 
@@ -148,8 +150,10 @@ internal sealed class RecordType
         {
             return null;
         }
+
         var record = Read(key, stored);
-        return record as T ?? throw new InvalidDataException($"The record '{key}' is a {record.GetType()}, not a {typeof(T)}.");
+        return record as T
+            ?? throw new InvalidDataException($"The record '{key}' is a {record.GetType()}, not a {typeof(T)}.");
     }
 
     /// <exception cref="InvalidDataException">The record is unreadable.</exception>
@@ -162,7 +166,9 @@ internal sealed class RecordType
         catch (Exception e)
         {
             // Constructors, converters and upcasts can throw any exception.
-            throw new InvalidDataException($"The record '{key}' cannot be read as a {Schema.Json.Type}. {e.Message}", e);
+            throw new InvalidDataException(
+                $"The record '{key}' cannot be read as a {Schema.Json.Type}. {e.Message}",
+                e);
         }
     }
 
@@ -176,7 +182,8 @@ internal sealed class RecordType
 
         try
         {
-            return JsonComparison.FindLoss(Parse(stored.Json), ToNode(Schema.Deserialize(stored.Json))) is not null;
+            var known = ToNode(Schema.Deserialize(stored.Json));
+            return JsonComparison.FindLoss(Parse(stored.Json), known) is not null;
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
         {
@@ -193,16 +200,51 @@ internal sealed class RecordType
         {
             return null;
         }
+
         var record = new StoredRecord(Shape, Options.Version, memberships, write.Json);
         if (earlier is not null && earlier.Shape != Shape && !write.IsReplacement)
         {
             record = KeepUnknown(KeyOf(write.Id), earlier, record);
         }
+
         return record.ToBytes();
     }
 
+    private static void Validate(Type type, RecordDeclaration options)
+    {
+        if (options.Upcasts.Keys.Any(earlier => earlier >= options.Version))
+        {
+            throw new InvalidOperationException(
+                $"The Version of the record {type} must be above each version in Upcast.");
+        }
+
+        var hasGlobalValue = options.Indexes.Values.Any(index => index.IsUnique && !index.IsPerPartitionKey);
+        if (hasGlobalValue && options.Partitions?.Count > 1)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has several partitions, so no transaction can check a Unique index. Use "
+                + "UniquePerPartitionKey, or keep the value in a record type without partitions.");
+        }
+
+        if (options.Fold is { Starts.Count: 0 })
+        {
+            throw new InvalidOperationException($"The record {type} declares a Fold, so it also needs StartsWith.");
+        }
+
+        if (options.Indexes.Count > 0 && options.Upcasts.Values.Any(upcast => !upcast.KeepsIndexes))
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has indexes, which still contain the values from before its Upcast. "
+                + "Give a new name to each index whose value or order the upcast changes. "
+                + "Then confirm this with 'keepsIndexes: true'.");
+        }
+    }
+
     private static string HashOf(string text)
-        => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)))[..StoredRecord.ShapeLength];
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));
+        return Convert.ToHexStringLower(hash)[..StoredRecord.ShapeLength];
+    }
 
     private static JsonNode Parse(ReadOnlyMemory<byte> json) => JsonNode.Parse(json.Span)!;
 
@@ -226,7 +268,8 @@ internal sealed class RecordType
         // A default is not the fold of the events.
         if (Options.Fold is not null && JsonComparison.FindLoss(known, json) is not null)
         {
-            throw new JsonException("It was folded without a new property. Run the rewrite, or add a Version and an Upcast.");
+            throw new JsonException(
+                "It was folded without a new property. Run the rewrite, or add a Version and an Upcast.");
         }
 
         return value;
@@ -237,7 +280,8 @@ internal sealed class RecordType
         if (!_earlier.TryGetValue(stored.Version, out var schema))
         {
             var remedy = stored.Version > Options.Version ? "Upgrade this instance." : "Add an Upcast.";
-            throw new JsonException($"It has version {stored.Version}, but this code has version {Options.Version}. {remedy}");
+            throw new JsonException(
+                $"It has version {stored.Version}, but this code has version {Options.Version}. {remedy}");
         }
 
         var old = schema.Deserialize(stored.Json);
@@ -246,7 +290,8 @@ internal sealed class RecordType
             throw new JsonException($"{loss} The class of the Upcast must match version {stored.Version}.");
         }
 
-        var value = Options.Upcasts[stored.Version].Convert(old) ?? throw new JsonException("The Upcast returned null.");
+        var value = Options.Upcasts[stored.Version].Convert(old)
+            ?? throw new JsonException("The Upcast returned null.");
         ThrowIfIndexedValueChanged(key, stored, value);
         return value;
     }
@@ -258,7 +303,8 @@ internal sealed class RecordType
             var list = Array.Find(Memberships.Of(stored).Lists, index.HasList);
             if (list is not null && list != index.Place(upcast, IdIn(key)!, Schema.Json.Options)?.List)
             {
-                throw new JsonException($"The Upcast changes its value in the index '{index.Name}'. Give the index a new name.");
+                throw new JsonException(
+                    $"The Upcast changes its value in the index '{index.Name}'. Give the index a new name.");
             }
         }
     }
@@ -280,7 +326,8 @@ internal sealed class RecordType
 
         if (Options.Fold is not null)
         {
-            throw new InvalidDataException($"The record '{key}' was not changed. {loss} Only code that folds it can append.");
+            throw new InvalidDataException(
+                $"The record '{key}' was not changed. {loss} Only code that folds it can append.");
         }
 
         try
@@ -290,52 +337,9 @@ internal sealed class RecordType
         }
         catch (JsonException e)
         {
-            throw new InvalidDataException($"The record '{key}' was not changed. {e.Message} Upgrade this instance.", e);
+            throw new InvalidDataException(
+                $"The record '{key}' was not changed. {e.Message} Upgrade this instance.",
+                e);
         }
-    }
-}
-
-/// <summary>The record types that a process uses on one deployment. Safe for concurrent use.</summary>
-internal sealed class RecordTypes
-{
-    private readonly ConcurrentDictionary<Type, RecordType> _types = new();
-    private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
-    private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
-
-    /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
-    public RecordTypes(IReadOnlyDictionary<Type, RecordDeclaration> configured, JsonSerializerOptions json)
-    {
-        _configured = configured;
-        Json = StoredJson.From(json);
-        foreach (var type in configured.Keys)
-        {
-            TypeName.ThrowIfNotRoot(type, Of(type).Schema.Json.Type);
-        }
-    }
-
-    public JsonSerializerOptions Json { get; }
-
-    /// <summary>Gets the types that declare an index.</summary>
-    public IEnumerable<RecordType> Indexed => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count > 0);
-
-    /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
-    /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>
-    public RecordType Of<T>() => Of(typeof(T));
-
-    /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
-    public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
-
-    private RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
-
-    private RecordType Create(Type type)
-    {
-        var root = StoredJson.RootOf(type, Json);
-        if (root != type)
-        {
-            return Of(root);
-        }
-        var created = new RecordType(type, _configured.GetValueOrDefault(type) ?? new RecordDeclaration(), Json);
-        var owner = _names.GetOrAdd(created.Name, type);
-        return owner == type ? created : throw TypeName.Clash(created.Name, owner, type);
     }
 }

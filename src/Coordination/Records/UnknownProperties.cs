@@ -43,7 +43,8 @@ internal static class UnknownProperties
     {
         if (!JsonNode.DeepEquals(known, target))
         {
-            throw new JsonException($"{JsonComparison.FindLoss(stored, known)} It cannot change the value that contains it.");
+            throw new JsonException(
+                $"{JsonComparison.FindLoss(stored, known)} It cannot change the value that contains it.");
         }
     }
 

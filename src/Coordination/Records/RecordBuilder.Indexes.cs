@@ -17,17 +17,19 @@ public sealed partial class RecordBuilder<T>
 
     /// <summary>Declares an index that lists all records in one order.</summary>
     /// <inheritdoc cref="Index"/>
-    public RecordBuilder<T> OrderedIndex(string name, Func<T, object?>? orderBy = null) => Add(new RecordIndex(name), orderBy);
+    public RecordBuilder<T> OrderedIndex(string name, Func<T, object?>? orderBy = null)
+        => Add(new RecordIndex(name), orderBy);
 
     /// <summary>Declares a value that only one record may have; see <see cref="IRedisTransaction.FindAsync"/>.</summary>
     /// <remarks>A type with several partitions needs <see cref="UniquePerPartitionKey"/> instead.</remarks>
     /// <inheritdoc cref="Index"/>
-    public RecordBuilder<T> Unique<TValue>(string name, Func<T, TValue> value) => Add(ByValue(name, value) with { IsUnique = true }, null);
+    public RecordBuilder<T> Unique<TValue>(string name, Func<T, TValue> value)
+        => Add(ByValue(name, value) with { IsUnique = true }, orderBy: null);
 
     /// <summary>Declares a value that is unique among the records whose ids are equal up to the first slash, such as a tenant's.</summary>
     /// <inheritdoc cref="Index"/>
     public RecordBuilder<T> UniquePerPartitionKey<TValue>(string name, Func<T, TValue> value)
-        => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, null);
+        => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, orderBy: null);
 
     /// <summary>Allows <see cref="IRedisStore.RewriteAsync"/> to remove an index that earlier code has declared.</summary>
     /// <remarks>Without this call, the rewrite throws, so that a rollback cannot remove a newer index. Delete the call afterwards.</remarks>
@@ -68,47 +70,38 @@ public sealed partial class RecordBuilder<T>
         var isExact = Type.GetTypeCode(type) is (>= TypeCode.Boolean and <= TypeCode.UInt64) or TypeCode.String;
         if (!isExact && type != typeof(Guid) && type != typeof(DateOnly))
         {
-            throw new ArgumentException($"The index '{name}' cannot compare values of type {type}. Return a string, an integer, a bool, "
-                + "an enum, a Guid or a DateOnly. To sort by a number or a time, use OrderedIndex.", nameof(value));
+            throw new ArgumentException(
+                $"The index '{name}' cannot compare values of type {type}. Return a string, an integer, a bool, "
+                + "an enum, a Guid or a DateOnly. To sort by a number or a time, use OrderedIndex.",
+                nameof(value));
         }
-        return new RecordIndex(name) { ValueType = type, ValueOf = record => value((T)record) };
+
+        return new RecordIndex(name)
+        {
+            ValueType = type,
+            ValueOf = record => value((T)record),
+        };
     }
 
     private RecordBuilder<T> Add(RecordIndex index, Func<T, object?>? orderBy)
     {
         var name = index.Name;
         ArgumentException.ThrowIfNullOrEmpty(name);
-        if (!name.All(c => char.IsAsciiLetterOrDigit(c) || c == '-') || Options.Indexes.ContainsKey(name))
+        var isValid = name.All(character => char.IsAsciiLetterOrDigit(character) || character == '-');
+        if (!isValid || Options.Indexes.ContainsKey(name))
         {
-            throw new ArgumentException($"Each index of {typeof(T)} needs its own name of letters, digits and hyphens, unlike '{name}'.");
+            throw new ArgumentException(
+                $"Each index of {typeof(T)} needs its own name of letters, digits and hyphens, unlike '{name}'.");
         }
-        Options.Indexes[name] = orderBy is null ? index : index with { OrderOf = record => orderBy((T)record) };
-        return UpdateUpkeep();
-    }
 
-    private RecordFold GetFold()
-    {
-        Options.Fold ??= new RecordFold();
-        UpdateUpkeep();
-        return Options.Fold;
-    }
+        if (orderBy is not null)
+        {
+            index = index with { OrderOf = record => orderBy((T)record) };
+        }
 
-    private RecordBuilder<T> UpdateUpkeep()
-    {
-        Options.Upkeep = Options.IndexLabels + (Options.Fold is null ? "" : "#");
+        Options.Indexes[name] = index;
         return this;
     }
-}
 
-internal sealed partial class RecordDeclaration
-{
-    public SortedDictionary<string, RecordIndex> Indexes { get; } = new(StringComparer.Ordinal);
-
-    public HashSet<string> RemovedIndexes { get; } = new(StringComparer.Ordinal);
-
-    /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
-    public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));
-
-    /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
-    public RecordFold? Fold { get; set; }
+    private RecordFold GetFold() => Options.Fold ??= new RecordFold();
 }

@@ -25,8 +25,17 @@ internal sealed record RecordIndex(string Name)
     public bool IsPerPartitionKey { get; init; }
 
     /// <summary>Gets the name and the kind, so that an index of another kind counts as a new one.</summary>
-    public string Label => Name + string.Concat(new[] { ValueOf is not null, OrderOf is not null, IsUnique, IsPerPartitionKey }
-        .Zip([":value", ":ordered", ":unique", ":per-key"]).Where(kind => kind.First).Select(kind => kind.Second));
+    public string Label
+    {
+        get
+        {
+            var value = ValueOf is null ? "" : ":value";
+            var ordered = OrderOf is null ? "" : ":ordered";
+            var unique = IsUnique ? ":unique" : "";
+            var perKey = IsPerPartitionKey ? ":per-key" : "";
+            return $"{Name}{value}{ordered}{unique}{perKey}";
+        }
+    }
 
     private string Prefix => IsUnique ? $"={Name}" : Name;
 
@@ -41,17 +50,22 @@ internal sealed record RecordIndex(string Name)
     {
         if (value?.GetType() != ValueType)
         {
-            throw new ArgumentException($"The value for the index '{Name}' must be {ValueType?.Name ?? "null"}.", nameof(value));
+            throw new ArgumentException(
+                $"The value for the index '{Name}' must be {ValueType?.Name ?? "null"}.",
+                nameof(value));
         }
+
         var list = Prefix;
         if (IsPerPartitionKey)
         {
             list += $"/{Uri.EscapeDataString(Partitions.KeyIn(id!))}";
         }
+
         if (value is null)
         {
             return list;
         }
+
         // An enum is written as in the record, so that its lists survive the same changes to the code.
         var text = value as string ?? JsonSerializer.Serialize(value, json.GetTypeInfo(ValueType!)).Trim('"');
         return $"{list}/{Uri.EscapeDataString(text)}";
@@ -66,6 +80,13 @@ internal sealed record RecordIndex(string Name)
         {
             return null;
         }
+
+        var score = ScoreOf(order);
+        return new Placement(this, ListOf(value, id, json), score);
+    }
+
+    private double ScoreOf(object order)
+    {
         var score = order switch
         {
             DateTimeOffset time => time.ToUnixTimeMilliseconds(),
@@ -76,13 +97,17 @@ internal sealed record RecordIndex(string Name)
         };
         if (!double.IsFinite(score))
         {
-            throw new InvalidOperationException($"The index '{Name}' must be ordered by a finite number or a time, not by '{order}'.");
+            throw new InvalidOperationException(
+                $"The index '{Name}' must be ordered by a finite number or a time, not by '{order}'.");
         }
+
         if (order is long or ulong or decimal && Math.Abs(score) >= FirstInexactInteger)
         {
-            throw new InvalidOperationException($"The index '{Name}' cannot order {order} exactly. Use a time, or a number below 2^53.");
+            throw new InvalidOperationException(
+                $"The index '{Name}' cannot order {order} exactly. Use a time, or a number below 2^53.");
         }
-        return new Placement(this, ListOf(value, id, json), score);
+
+        return score;
     }
 }
 
@@ -98,10 +123,8 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
     public static Memberships Of(StoredRecord? record)
     {
         var words = (record?.Memberships ?? "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        return new Memberships(Array.FindAll(words, word => word[0] is not ('@' or '#')), NumberAfter('@'), NumberAfter('#') ?? 0);
-
-        long? NumberAfter(char sign)
-            => Array.Find(words, word => word[0] == sign) is { } found ? long.Parse(found.AsSpan(1), CultureInfo.InvariantCulture) : null;
+        var lists = Array.FindAll(words, word => word[0] is not ('@' or '#'));
+        return new Memberships(lists, NumberAfter('@', words), NumberAfter('#', words) ?? 0);
     }
 
     /// <summary>Returns the text that tells the sweep which entries an expired record has left; null if it never expires.</summary>
@@ -112,5 +135,18 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
         var expiry = ExpiresAt is null ? "" : $" @{ExpiresAt}";
         var version = Version == 0 ? "" : $" #{Version}";
         return (string.Join(' ', Lists) + expiry + version).TrimStart();
+    }
+
+    private static long? NumberAfter(char sign, string[] words)
+    {
+        foreach (var word in words)
+        {
+            if (word[0] == sign)
+            {
+                return long.Parse(word.AsSpan(1), CultureInfo.InvariantCulture);
+            }
+        }
+
+        return null;
     }
 }

@@ -20,13 +20,18 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
         {
             return null;
         }
+
         var end = bytes.Span.IndexOf((byte)'\n');
         var header = Encoding.UTF8.GetString(bytes.Span[..Math.Max(end, 0)]).Split(' ', 2);
-        if (header[0].Length <= ShapeLength || !int.TryParse(header[0].AsSpan(ShapeLength), CultureInfo.InvariantCulture, out var version))
+        var shapeAndVersion = header[0];
+        if (shapeAndVersion.Length <= ShapeLength
+            || !int.TryParse(shapeAndVersion.AsSpan(ShapeLength), CultureInfo.InvariantCulture, out var version))
         {
             throw new InvalidDataException($"The key '{key}' does not contain a record of this library.");
         }
-        return new StoredRecord(header[0][..ShapeLength], version, header.ElementAtOrDefault(1) ?? "", bytes[(end + 1)..]);
+
+        var memberships = header.ElementAtOrDefault(1) ?? "";
+        return new StoredRecord(shapeAndVersion[..ShapeLength], version, memberships, bytes[(end + 1)..]);
     }
 
     public byte[] ToBytes()
@@ -42,7 +47,12 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
 /// <param name="Json">The new value; null to delete the record.</param>
 /// <param name="TimeToLive">The time to live; null to keep it, or infinite to remove it.</param>
 /// <param name="IsReplacement">true to keep nothing of the earlier JSON, for example because the transaction has deleted it.</param>
-internal sealed record RecordWrite(RecordType Type, string Id, byte[]? Json, TimeSpan? TimeToLive, bool IsReplacement = false)
+internal sealed record RecordWrite(
+    RecordType Type,
+    string Id,
+    byte[]? Json,
+    TimeSpan? TimeToLive,
+    bool IsReplacement = false)
 {
     /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
     public long HistoryVersion { get; init; }

@@ -1,0 +1,29 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>The settings of a record type, as a <see cref="RecordBuilder{T}"/> collects them.</summary>
+internal sealed class RecordDeclaration
+{
+    public string? Name { get; set; }
+
+    public Partitions? Partitions { get; set; }
+
+    public int Version { get; set; } = 1;
+
+    public Dictionary<int, RecordUpcast> Upcasts { get; } = [];
+
+    public SortedDictionary<string, RecordIndex> Indexes { get; } = new(StringComparer.Ordinal);
+
+    public HashSet<string> RemovedIndexes { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>Gets or sets the functions that apply events; null if the type has no history.</summary>
+    public RecordFold? Fold { get; set; }
+
+    /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
+    public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));
+
+    /// <summary>Gets a value indicating whether the library stores <see cref="Memberships"/> with each record.</summary>
+    public bool HasMemberships => Indexes.Count > 0 || Fold is not null;
+}
+
+/// <summary>The conversion from an earlier version of a record type.</summary>
+internal sealed record RecordUpcast(Type Type, Func<object, object> Convert, bool KeepsIndexes);

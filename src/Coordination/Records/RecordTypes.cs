@@ -1,0 +1,57 @@
+using System.Collections.Concurrent;
+using System.Text.Json;
+
+namespace AspireRedis.Coordination;
+
+/// <summary>The record types that a process uses on one deployment. Safe for concurrent use.</summary>
+internal sealed class RecordTypes
+{
+    private readonly ConcurrentDictionary<Type, RecordType> _types = new();
+    private readonly ConcurrentDictionary<string, Type> _names = new(StringComparer.Ordinal);
+    private readonly IReadOnlyDictionary<Type, RecordDeclaration> _configured;
+
+    /// <exception cref="InvalidOperationException">A configured type is invalid.</exception>
+    public RecordTypes(IReadOnlyDictionary<Type, RecordDeclaration> configured, JsonSerializerOptions json)
+    {
+        _configured = configured;
+        Json = StoredJson.From(json);
+        foreach (var type in configured.Keys)
+        {
+            TypeName.ThrowIfNotRoot(type, Of(type).Schema.Json.Type);
+        }
+    }
+
+    public JsonSerializerOptions Json { get; }
+
+    /// <summary>Gets the types that declare an index.</summary>
+    public IEnumerable<RecordType> Indexed
+        => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count > 0);
+
+    /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
+    /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>
+    public RecordType Of<T>() => Of(typeof(T));
+
+    /// <summary>Returns the description of a type; null if this process has not used it as a record.</summary>
+    public RecordType? Find(Type type) => _types.GetValueOrDefault(type);
+
+    private RecordType Of(Type type) => _types.GetOrAdd(type, static (type, types) => types.Create(type), this);
+
+    private RecordType Create(Type type)
+    {
+        var root = StoredJson.RootOf(type, Json);
+        if (root != type)
+        {
+            return Of(root);
+        }
+
+        var declaration = _configured.GetValueOrDefault(type) ?? new RecordDeclaration();
+        var created = new RecordType(type, declaration, Json);
+        var owner = _names.GetOrAdd(created.Name, type);
+        if (owner != type)
+        {
+            throw TypeName.Clash(created.Name, owner, type);
+        }
+
+        return created;
+    }
+}
