@@ -32,7 +32,7 @@ public sealed partial class RecordBuilder<T>
         => Add(ByValue(name, value) with { IsUnique = true, IsPerPartitionKey = true }, orderBy: null);
 
     /// <summary>Allows <see cref="IRedisStore.RewriteAsync"/> to remove an index that earlier code has declared.</summary>
-    /// <remarks>Without this call, the rewrite throws, so that a rollback cannot remove a newer index. Delete the call afterwards.</remarks>
+    /// <remarks>Without this call, the rewrite throws, so that a rollback cannot remove a newer index.</remarks>
     /// <param name="name">The name of the index.</param>
     /// <exception cref="ArgumentException">The name is empty.</exception>
     public RecordBuilder<T> RemoveIndex(string name)

@@ -39,6 +39,23 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
         Assert.False(await jobs.RunNowAsync("unknown"));
     }
 
+    [Fact]
+    public async Task Failure_is_recorded_when_shortening_its_message_splits_a_character()
+    {
+        var start = new string('x', 499);
+        await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T08:30Z")
+        {
+            Work = (_, _) => throw new InvalidOperationException($"{start}😀"),
+        };
+        var jobs = (await scene.StartAsync("0 9 * * *")).Jobs;
+        await jobs.PauseAsync(scene.Name);
+
+        await jobs.RunNowAsync(scene.Name);
+
+        await scene.UntilHistoryAsync([GivenUp]);
+        Assert.Equal($"{start}\uFFFD", (await scene.StatusAsync()).History[0].Error);
+    }
+
     /// <summary>The time 2:30 does not exist on the day in spring, and exists twice on the day in autumn.</summary>
     [Theory]
     [InlineData("2026-03-29T03:00+02:00", "2026-03-30T02:30+02:00")]
