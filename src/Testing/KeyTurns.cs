@@ -30,7 +30,8 @@ internal sealed class KeyTurns(MemoryState state)
 
     public void StartDueWork(StoredGroup group)
     {
-        var queues = group.Open.GroupBy(open => open.Entry.FairnessKey).ToList();
+        FindMissingKeys(group);
+        var queues = group.Open.GroupBy(open => open.FairnessKey).ToList();
         while (FreeConsumerOf(group) is { } consumer)
         {
             var next = queues.OrderBy(queue => _lastTurns.GetValueOrDefault(queue.Key))
@@ -41,8 +42,18 @@ internal sealed class KeyTurns(MemoryState state)
                 return;
             }
 
-            CountTurn(next.Entry, consumer);
+            CountTurn(next, consumer);
             consumer.Start(group, next);
+        }
+    }
+
+    private static void FindMissingKeys(StoredGroup group)
+    {
+        var consumer = group.Consumers.First(consumer => consumer.IsReading && consumer.IsFair);
+        foreach (var open in group.Open.Where(open => open.FairnessKey.Length == 0))
+        {
+            var queue = consumer.RouteOf(open.Entry)?.FindQueue(open.Entry.Fields);
+            open.FairnessKey = queue?.Key ?? "";
         }
     }
 
@@ -75,13 +86,13 @@ internal sealed class KeyTurns(MemoryState state)
         return null;
     }
 
-    private void CountTurn(StoredEntry entry, MemoryConsumer consumer)
+    private void CountTurn(OpenEntry open, MemoryConsumer consumer)
     {
-        var key = entry.FairnessKey;
+        var key = open.FairnessKey;
         _lastTurns[key] = ++_turns;
 
         var interval = consumer.Options.KeyInterval;
-        if (interval > TimeSpan.Zero && key.Length > 0 && consumer.RouteOf(entry) is not null)
+        if (interval > TimeSpan.Zero && key.Length > 0 && consumer.RouteOf(open.Entry) is not null)
         {
             Hold(key, interval < s_burst ? state.Now - s_burst + interval : state.Now);
             _holds[key] += interval;

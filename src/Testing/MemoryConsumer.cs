@@ -265,7 +265,7 @@ internal sealed class MemoryConsumer(
         OccurredAt = StreamFields.OccurredAtOf(open.Entry.Id, open.Entry.Fields),
         DeliveryCount = open.Deliveries,
         Headers = StreamFields.HeadersOf(open.Entry.Fields),
-        FairnessKey = IsFair ? open.Entry.FairnessKey : null,
+        FairnessKey = IsFair ? open.FairnessKey : null,
         Group = options.Group,
         Epoch = open.Epoch,
         Stream = open.Entry.Key,

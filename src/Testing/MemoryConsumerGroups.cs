@@ -115,7 +115,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
                 return [];
             }
 
-            var counts = SortedEntriesOf(found).CountBy(open => open.Entry.FairnessKey).ToDictionary();
+            var counts = SortedEntriesOf(found).CountBy(open => open.FairnessKey).ToDictionary();
             var paused = found.Keys.Paused;
             var backlogs = counts.Keys.Union(paused)
                 .Select(key => new KeyBacklog(key, counts.GetValueOrDefault(key), paused.Contains(key)));
@@ -164,7 +164,7 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
                 return [];
             }
 
-            var waiting = SortedEntriesOf(found).Where(open => open.Entry.FairnessKey == key && !open.IsRunning).ToHashSet();
+            var waiting = SortedEntriesOf(found).Where(open => open.FairnessKey == key && !open.IsRunning).ToHashSet();
             found.Open.RemoveAll(waiting.Contains);
             return waiting;
         }

@@ -10,6 +10,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public long Epoch => epoch;
 
+    /// <summary>Gets or sets the fairness key. It is empty if neither the publisher nor a consumer has determined it.</summary>
+    public string FairnessKey { get; set; } = entry.FairnessKey;
+
     /// <summary>Gets or sets the consumer that has read the entry; null while any consumer may read it.</summary>
     public MemoryConsumer? Reader { get; set; }
 
@@ -92,7 +95,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
             }
 
             var waits = Open.SelectMany(
-                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
+                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.FairnessKey) });
             return ofHandlers.Concat(waits.Where(at => at > state.Now));
         }
     }
@@ -102,7 +105,7 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         if (scope == RetryScope.FairnessKey)
         {
-            Keys.Hold(open.Entry.FairnessKey, open.RetryAt);
+            Keys.Hold(open.FairnessKey, open.RetryAt);
         }
 
         if (scope == RetryScope.Group && open.RetryAt > HeldUntil)

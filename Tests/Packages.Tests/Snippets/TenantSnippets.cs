@@ -12,7 +12,9 @@ internal static class TenantSnippets
     public static async Task UseAsync(IHostApplicationBuilder builder, IEventPublisher events, Uri url)
     {
         #region configure
-        builder.Services.AddSingleton(new HttpClient());
+        // A redirect would drop the body, and cookies would pass from one tenant to another.
+        var sockets = new SocketsHttpHandler { AllowAutoRedirect = false, UseCookies = false };
+        builder.Services.AddSingleton(new HttpClient(sockets));
         builder.AddRedisCoordination()
             .ConfigureEvent<Webhook>(webhooks =>
             {
@@ -42,7 +44,10 @@ public sealed class WebhookSender(HttpClient http) : IEventHandler<Webhook>
     {
         // A webhook can arrive twice. The receiver recognizes it by its id.
         var body = new { Id = context.EventId, message.OrderId, message.Status };
-        using var response = await http.PostAsJsonAsync(message.Url, body, cancellationToken);
+        using var request = new HttpRequestMessage(HttpMethod.Post, message.Url) { Content = JsonContent.Create(body) };
+
+        // The body of the reply is not read, because it may be huge.
+        using var response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellationToken);
         if (response.StatusCode == HttpStatusCode.TooManyRequests)
         {
             var seconds = response.Headers.RetryAfter?.Delta?.TotalSeconds ?? 30;

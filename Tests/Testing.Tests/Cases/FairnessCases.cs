@@ -237,17 +237,72 @@ public abstract class FairnessCases : TestHosts
     public async Task Backlog_is_handled_after_the_fairness_key_is_removed()
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId));
-        var fair = await StartFairAsync();
+        var fair = await StartFairAsync(group => group.MinIdle = TimeSpan.FromSeconds(1));
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
         await Groups.PauseKeyAsync(Stream, "bank", "ann");
         await PublishAsync("ann", 10);
         await SoonAsync(async () => Assert.Equal([new("ann", 10, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
         await fair.StopAsync();
+        await Events.PublishAsync(new Credited("ann", 10));
 
-        await StartHandlerAsync(group => group.MinIdle = TimeSpan.FromMilliseconds(300));
+        await StartHandlerAsync(group => group.MaxConcurrency = 1);
 
         await HasStatusAsync(lag: 0, pending: 0);
-        Assert.Equal(10, CountOf("ann"));
+        Assert.Equal(Enumerable.Range(0, 11), Deliveries.Select(delivery => (int)delivery.Event.Amount));
+        Assert.All(Deliveries, delivery => Assert.Equal(1, delivery.Context.DeliveryCount));
+        await SoonAsync(async () => Assert.Equal([new("ann", 0, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
+    }
+
+    [Fact]
+    public async Task Instance_without_the_fairness_key_waits_while_others_have_it()
+    {
+        await StartFairAsync();
+        await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
+        await Groups.PauseKeyAsync(Stream, "bank", "ann");
+        await PublishAsync("ann", 10);
+        await SoonAsync(async () => Assert.Equal([new("ann", 10, true)], await Groups.ListBacklogsAsync(Stream, "bank")));
+
+        await StartHandlerAsync();
+        await PublishAsync("bob", 20);
+
+        await SoonAsync(() => Assert.Equal(20, CountOf("bob")));
+        await HasStatusAsync(lag: 10, pending: 0);
+        Assert.All(Deliveries, delivery => Assert.Equal("bob", delivery.Context.FairnessKey));
+    }
+
+    [Fact]
+    public async Task Failing_event_from_before_the_fairness_key_delays_no_other_key()
+    {
+        await StartAsync();
+        await PublishAsync("ann", 5);
+        await PublishAsync("bob", 5);
+        OnEvent = (credited, _, _) => credited.AccountId == "ann"
+            ? throw new RetryLaterException(s_long, RetryScope.FairnessKey)
+            : Task.CompletedTask;
+
+        await StartFairAsync(configureEvent: events => events.OrderingKey = credited => credited.AccountId);
+
+        await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+        await SoonAsync(async () => Assert.Equal([new("ann", 5, false)], await Groups.ListBacklogsAsync(Stream, "bank")));
+        Assert.All(Deliveries, delivery => Assert.Equal(delivery.Event.AccountId, delivery.Context.FairnessKey));
+        Assert.All(Deliveries, delivery => Assert.Equal(1, delivery.Context.DeliveryCount));
+    }
+
+    [Fact]
+    public async Task Hanging_key_uses_only_its_share_of_MaxGroupConcurrency()
+    {
+        OnEvent = (credited, _, token) => credited.AccountId == "ann" ? Task.Delay(s_long, Get<TimeProvider>(), token) : Task.CompletedTask;
+        await StartFairAsync(group =>
+        {
+            group.MaxConcurrency = 200;
+            group.MaxGroupConcurrency = 8;
+        });
+
+        await PublishAsync("ann", 50);
+        await PublishAsync("bob", 20);
+
+        await SoonAsync(() => Assert.Equal(20, CountOf("bob")));
+        await HasStatusAsync(lag: 48, pending: 2);
     }
 
     [Fact]

@@ -56,7 +56,8 @@ public class ConsumerGroupOptions
 
     /// <summary>
     /// Gets or sets the maximum number of handlers that run concurrently for one fairness key in all instances, up to
-    /// 10,000. The default is null, which means a quarter of <see cref="MaxConcurrency"/>, and at least 1.
+    /// 10,000. The default is null, which means a quarter of <see cref="MaxConcurrency"/> or, if it is lower, of
+    /// <see cref="MaxGroupConcurrency"/>, and at least 1.
     /// </summary>
     public int? MaxKeyConcurrency { get; set; }
 
@@ -144,7 +145,20 @@ public class ConsumerGroupOptions
     internal int MaxBatchedEvents => Math.Min(BatchSize, 1000);
 
     // By default, a key whose handlers hang leaves most workers to the other keys.
-    internal int KeyConcurrency => MaxKeyConcurrency ?? Math.Max(1, MaxConcurrency / 4);
+    internal int KeyConcurrency => MaxKeyConcurrency ?? Math.Max(1, EffectiveConcurrency / 4);
+
+    // Entries wait for the permits of the group in order of arrival, so a long line would delay the other keys.
+    internal int MaxAwaitingPermit
+    {
+        get
+        {
+            var byRate = MaxGroupRate / 10 ?? MaxConcurrency;
+            var byConcurrency = MaxGroupConcurrency / 4 ?? MaxConcurrency;
+            return Math.Max(1, (int)Math.Min(byRate, byConcurrency));
+        }
+    }
+
+    private int EffectiveConcurrency => Math.Min(MaxConcurrency, MaxGroupConcurrency ?? MaxConcurrency);
 
     internal TimeSpan KeyInterval => MaxKeyRate is { } rate ? TimeSpan.FromSeconds(1 / rate) : TimeSpan.Zero;
 

@@ -139,16 +139,40 @@ internal sealed class EventType
         return known;
     }
 
+    /// <summary>Returns the queue for an entry that was published without its fairness key; null if that fails.</summary>
+    public KeyQueue? FindQueue(NameValueEntry[] fields)
+    {
+        try
+        {
+            return QueueOf(Decode(fields));
+        }
+        catch (Exception)
+        {
+            // The entry stays in the queue of the empty key. If it cannot be read, its delivery reports that.
+            return null;
+        }
+    }
+
     /// <summary>Adds the fields by which Redis sorts an event into its queue.</summary>
-    /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
     private void AddFairnessKey(List<RedisValue> fields, object value)
     {
-        if (_fairnessKeyOf is null)
+        if (!HasFairnessKey)
         {
             return;
         }
 
-        var key = _fairnessKeyOf(value);
+        var queue = QueueOf(value);
+        fields.AddRange(StreamFields.RawFairnessKey, queue.Key);
+        if (OrderingKeyOf is not null)
+        {
+            fields.AddRange(StreamFields.RawOrderingHash, queue.Lane);
+        }
+    }
+
+    /// <exception cref="ArgumentException">The event's fairness key is invalid.</exception>
+    private KeyQueue QueueOf(object value)
+    {
+        var key = _fairnessKeyOf!(value);
         if (string.IsNullOrEmpty(key))
         {
             throw new ArgumentException($"The FairnessKey of this {Type} is null or empty.", nameof(value));
@@ -163,11 +187,7 @@ internal sealed class EventType
                 nameof(value));
         }
 
-        fields.AddRange(StreamFields.RawFairnessKey, key);
-        if (OrderingKeyOf is not null)
-        {
-            fields.AddRange(StreamFields.RawOrderingHash, HashOf(OrderingKeyOf(value)));
-        }
+        return new KeyQueue(key, HashOf(OrderingKeyOf?.Invoke(value)));
     }
 
     // An ordering key can be long, or contain personal data.
@@ -182,3 +202,8 @@ internal sealed class EventType
         return Convert.ToBase64String(hash[..9]);
     }
 }
+
+/// <summary>The place where an event with a fairness key waits.</summary>
+/// <param name="Key">The fairness key.</param>
+/// <param name="Lane">The hash of the ordering key; empty if the event is not ordered.</param>
+internal sealed record KeyQueue(string Key, string Lane);

@@ -119,7 +119,10 @@ public interface IConsumerGroups
     Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Makes a group skip the waiting events of a fairness key, including those that wait for a retry.</summary>
-    /// <remarks>No give-up handler runs, and there are no dead letters. Other groups still get the events.</remarks>
+    /// <remarks>
+    /// No give-up handler runs, and there are no dead letters. Other groups still get the events. Running events are not
+    /// skipped, so pause the key first, and let its handlers end.
+    /// </remarks>
     /// <inheritdoc cref="PauseKeyAsync" path="/param"/>
     /// <returns>The number of skipped events, which is too low if a reply was lost.</returns>
     /// <exception cref="ArgumentException">The key is too long, or contains a control character.</exception>

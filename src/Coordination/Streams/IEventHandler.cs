@@ -76,7 +76,7 @@ public sealed record EventContext(string EventId) : AttemptContext
     /// <summary>Gets the headers that the publisher has set.</summary>
     public IReadOnlyDictionary<string, string> Headers { get; init; } = StreamFields.NoHeaders;
 
-    /// <summary>Gets the fairness key; null if the type has none, and empty if the publisher did not set it.</summary>
+    /// <summary>Gets the fairness key; null if the type has none, and empty if it could not be determined.</summary>
     public string? FairnessKey { get; init; }
 
     /// <summary>Gets the name of the consumer group.</summary>

@@ -1,7 +1,7 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The unfinished events of one fairness key in a consumer group. Immutable.</summary>
-/// <param name="Key">The fairness key; empty for events that were published without one.</param>
+/// <param name="Key">The fairness key; empty for events whose key is not known.</param>
 /// <param name="Count">The number of events that are waiting or running.</param>
 /// <param name="IsPaused">true if an operator has paused the key.</param>
 public sealed record KeyBacklog(string Key, long Count, bool IsPaused)

@@ -48,6 +48,9 @@ internal static partial class StreamKeys
     /// <summary>The sorted set with the time before which each fairness key must not start an event.</summary>
     public static string KeyHoldsOf(string stream, string group) => $"{stream}:keys:holds:{Escape(group)}";
 
+    /// <summary>The key that exists while a running instance of the group has a fairness key.</summary>
+    public static string FairInstancesOf(string stream, string group) => $"{stream}:keys:active:{Escape(group)}";
+
     /// <summary>The keys that end with a group's epoch: its attempts, and the queues of its fairness keys.</summary>
     /// <inheritdoc cref="AttemptsOf" path="/param"/>
     public static RedisKey[] DataOf(string stream, string name)

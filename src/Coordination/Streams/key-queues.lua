@@ -27,6 +27,7 @@ local function make_ticket(key, position, lane)
   return {
     key = key,
     lane = lane,
+    position = position,
     id = ms .. '-' .. sequence,
     text = key .. '\0' .. position .. '\0' .. lane,
     member = key .. '\0' .. lane .. '\0' .. position,

@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.Harness;
 using StackExchange.Redis;
 
@@ -12,14 +13,27 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
     // Allows twice the limit, because the size of a read is estimated from earlier entries.
     private const long Most = 2 * ReadSize.MaxBytes;
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Consumer_reads_ahead_only_a_few_megabytes(bool ordered)
+    [Fact]
+    public void Entries_behind_an_earlier_one_with_their_key_use_only_a_few_megabytes()
+    {
+        // The reader continues beyond such entries, so the number of pending entries does not show their memory.
+        var inFlight = new InFlightEntries(TimeProvider.System, maxCount: 1000);
+        var queues = new OrderingQueues(group: null!, inFlight);
+        NameValueEntry[] fields = [new("text", new byte[Size])];
+        var entries = inFlight.Add([.. Enumerable.Range(1, Entries).Select(id => new StreamEntryReply($"{id}-0", fields))]);
+
+        var turns = entries.Count(entry => queues.TryTakeTurn(entry, "one"));
+
+        Assert.Equal(1, turns);
+        Assert.InRange(entries.Count(entry => entry.IsLoaded) * (long)Size, 1, ReadSize.MaxBytes / 2);
+    }
+
+    [Fact]
+    public async Task Consumer_reads_ahead_only_a_few_megabytes()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
-        var (stream, text) = ($"{{large:{ordered}}}", new string('x', Size));
-        var topic = new TestTopic<Said>(stream, events => events.OrderingKey = ordered ? _ => "one" : null);
+        var (stream, text) = ("{large:ahead}", new string('x', Size));
+        var topic = new TestTopic<Said>(stream);
         for (var i = 0; i < Entries; i++)
         {
             await client.PublishAsync(topic, new Said(text, i));

@@ -169,6 +169,25 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
         Assert.True(Stopwatch.GetElapsedTime(starts.ElementAt(1), starts.ElementAt(3)) > delay * 0.9);
     }
 
+    [Fact]
+    public async Task Backlog_waits_for_MaxGroupRate_in_Redis_so_that_a_quiet_key_overtakes_it()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("{gated}")
+            .With(events => events.FairnessKey = numbered => numbered.Number < 0 ? "quiet" : "busy");
+        await client.PublishAsync(topic, Enumerable.Range(0, 100).Select(number => new Numbered(number)));
+        var options = new ConsumerGroupOptions { Group = "g", MaxConcurrency = 200, MaxGroupRate = 5 };
+        await using var group = new RunningGroup<Numbered>(client, topic, options);
+        await group.AcknowledgedAsync(5);
+
+        await client.PublishAsync(topic, new Numbered(-1));
+
+        var before = group.Received.Count;
+        await group.ReceivedAsync(before + 5);
+        Assert.Contains(-1, group.Received.Take(before + 5).Select(message => message.Value.Number));
+    }
+
     private static TestTopic<Numbered> FairTopic(string name)
         => Numbered.Topic(name).With(events => events.FairnessKey = _ => "tenant");
 }

@@ -21,13 +21,20 @@ public sealed class TenantKillTests(ITestOutputHelper output)
     private readonly ConcurrentDictionary<string, int> _published = new();
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Each_event_takes_effect_once_and_in_order_despite_kills_and_failovers(bool hasPartitions)
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    [InlineData(false, false)]
+    public async Task Each_event_takes_effect_once_and_in_order_despite_kills_and_failovers(
+        bool hasPartitions, bool publisherHasKeys)
     {
         await using var servers = await OwnServers.StartAsync(new RedisTopologyOptions());
-        await using var host = await TestHost.StartAsync(
-            servers.ConnectionString, redis => TenantWorkerCommand.AddTypes(redis, hasPartitions));
+        await using var host = await TestHost.StartAsync(servers.ConnectionString, redis =>
+        {
+            if (publisherHasKeys)
+            {
+                TenantWorkerCommand.AddTypes(redis, hasPartitions);
+            }
+        });
         using var stopping = new CancellationTokenSource();
         var publishing = Task.WhenAll(s_tenants.Select(tenant => PublishAsync(host, tenant, stopping.Token)));
         var workers = new Queue<ServiceProcess>(Enumerable.Range(0, Workers).Select(_ => StartWorker()));

@@ -11,15 +11,19 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, EventProcessor> createProcessor)
 {
     private const string Work = "read its state";
+    private const string Consuming = "consume";
     private const CommandFlags Flags = CommandFlags.DemandMaster;
 
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_retryPause = TimeSpan.FromMilliseconds(500);
     private static readonly RedisValue[] s_fields = ["paused", "epoch"];
+    private static readonly RedisScript s_announce
+        = RedisScript.Load<ConsumerSupervisor>("announce-fairness", repeatable: true);
 
     private readonly WakeUps _wakeUps = new(group);
     private readonly string _key = StreamKeys.StateOf(group.Stream, group.Options.Group);
     private readonly string _holdKey = StreamKeys.HoldOf(group.Stream, group.Options.Group);
+    private readonly string _fairKey = StreamKeys.FairInstancesOf(group.Stream, group.Options.Group);
 
     public async Task RunAsync(CancellationToken stopping)
     {
@@ -27,6 +31,7 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping);
         var background = Task.WhenAll(
             group.RepeatAsync("measure its lag", SampleAsync, ending.Token, alsoInStandby: true),
+            AnnounceFairnessAsync(ending.Token),
             _wakeUps.RunAsync(ending.Token),
             new DueEvents(group, _wakeUps).RunAsync(ending.Token));
         try
@@ -53,6 +58,24 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
     private Task SampleAsync(CancellationToken cancellationToken)
     {
         return StreamMetrics.SampleAsync(group.Deployment, group.Part, group.Options.Group, cancellationToken);
+    }
+
+    /// <summary>Stops the instances without a fairness key, which would ignore the order, limits and pauses of keys.</summary>
+    private Task AnnounceFairnessAsync(CancellationToken ending)
+    {
+        // Only one instance at a time reads a partition.
+        if (!group.IsFair || group.Fence is not null)
+        {
+            return Task.CompletedTask;
+        }
+
+        var channel = group.Deployment.ChannelPrefix + StreamKeys.ChannelOf(group.Stream);
+        RedisValue[] arguments = [(long)group.Options.MinIdle.TotalMilliseconds, channel];
+        return group.RepeatAsync(
+            "announce its fairness key",
+            token => group.Deployment.EvaluateAsync(s_announce, [_fairKey], arguments, token),
+            ending,
+            startNow: true);
     }
 
     /// <summary>Runs a pipeline for one epoch, until the state of the group changes or the reader ends.</summary>
@@ -104,13 +127,23 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
         return null;
     }
 
-    /// <summary>Updates the hold, and returns the epoch that must run; null if the group is paused.</summary>
+    /// <summary>Updates the hold, and returns the epoch that must run; null if this instance must not consume.</summary>
     private async Task<long?> ReadEpochAsync(CancellationToken cancellationToken)
     {
         await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
         var hold = await ReadAsync(database => database.KeyTimeToLiveAsync(_holdKey, Flags)).ConfigureAwait(false);
         group.Hold.Set(hold);
 
+        var mayYield = !group.IsFair && group.Fence is null;
+        if (mayYield && await ReadAsync(database => database.KeyExistsAsync(_fairKey, Flags)).ConfigureAwait(false))
+        {
+            var reason = new InvalidOperationException(
+                "Other instances have a FairnessKey, but this one has none. It waits until they have stopped.");
+            group.Report(Consuming, reason, LogLevel.Warning);
+            return null;
+        }
+
+        group.Clear(Consuming);
         var state = await ReadAsync(database => database.HashGetAsync(_key, s_fields, Flags)).ConfigureAwait(false);
         var isPaused = !state[0].IsNull;
         return isPaused ? null : (long)state[1];

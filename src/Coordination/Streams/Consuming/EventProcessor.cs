@@ -210,6 +210,7 @@ internal sealed class EventProcessor(
         try
         {
             using var permit = await group.WaitForPermitAsync(stopping).ConfigureAwait(false);
+            entry.EndWaitForPermit();
             if (!await confirmer.ConfirmAsync(entry, drained).ConfigureAwait(false))
             {
                 // This makes the acknowledger check the entry again and report the loss.
@@ -446,7 +447,7 @@ internal sealed class EventProcessor(
         return new(entry.EventIdIn(group.Stream)!)
         {
             DeliveryCount = entry.Attempts.Counted,
-            FairnessKey = group.IsFair ? entry.Field(StreamFields.RawFairnessKey).ToString() : null,
+            FairnessKey = entry.FairnessKey,
             Group = group.Options.Group,
             Epoch = group.Epoch,
             Stream = group.Stream,

@@ -21,6 +21,9 @@ internal sealed record EventRoute(
 
     public bool HasFairnessKey { get; private init; }
 
+    /// <inheritdoc cref="EventType.FindQueue"/>
+    public Func<NameValueEntry[], KeyQueue?> FindQueue { get; private init; } = _ => null;
+
     public bool IsBatched => HandleBatchAsync is not null;
 
     /// <summary>Creates a route that resolves the handler from a new service scope for each delivery.</summary>
@@ -31,6 +34,7 @@ internal sealed record EventRoute(
         return new(type.Name, type.Decode, type.OrderingKeyOf, HandleAsync, GiveUpOf<T, THandler>(scopes))
         {
             HasFairnessKey = type.HasFairnessKey,
+            FindQueue = type.FindQueue,
         };
 
         Task HandleAsync(Delivery delivery, CancellationToken token)
@@ -49,6 +53,7 @@ internal sealed record EventRoute(
         {
             HandleBatchAsync = HandleAsync,
             HasFairnessKey = type.HasFairnessKey,
+            FindQueue = type.FindQueue,
         };
 
         Task HandleOneAsync(Delivery delivery, CancellationToken token)

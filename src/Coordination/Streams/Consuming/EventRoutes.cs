@@ -10,9 +10,12 @@ internal sealed class EventRoutes(EventRoute[] routes)
     public IEnumerable<EventRoute> All => routes;
 
     /// <summary>Returns the route for an entry's event type; null if the group has no handler for it.</summary>
-    public EventRoute? Of(InFlightEntry entry)
+    public EventRoute? Of(InFlightEntry entry) => Of(entry.Fields);
+
+    /// <inheritdoc cref="Of(InFlightEntry)"/>
+    public EventRoute? Of(NameValueEntry[] fields)
     {
-        var name = entry.Field(StreamFields.RawEventType);
+        var name = StreamFields.Find(fields, StreamFields.RawEventType);
         if (name.IsNull)
         {
             // This library did not write the entry. The first route then explains why it cannot be read.

@@ -20,6 +20,7 @@ internal sealed class FairReader : EntrySource
     private readonly Dispatcher _dispatcher;
     private readonly PendingEntries _pending;
     private readonly WakeUps _wakeUps;
+    private readonly EventRoutes _routes;
     private readonly RedisKey[] _keys;
     private readonly string _eventTypes;
     private readonly ConcurrentQueue<Result> _results = new();
@@ -27,6 +28,8 @@ internal sealed class FairReader : EntrySource
     // The results stay here until Redis has confirmed them.
     private readonly List<Result> _sending = [];
     private readonly Dictionary<InFlightEntry, RedisValue> _tickets = [];
+
+    private int _awaitingPermit;
 
     public FairReader(
         GroupContext group,
@@ -41,6 +44,7 @@ internal sealed class FairReader : EntrySource
         _dispatcher = dispatcher;
         _pending = pending;
         _wakeUps = wakeUps;
+        _routes = routes;
         _keys = StreamKeys.QueuesOf(group.Stream, group.Options.Group, group.Epoch);
 
         var isOrdered = new JsonObject();
@@ -69,7 +73,7 @@ internal sealed class FairReader : EntrySource
     {
         if (StreamEntryId.IsValid(entryId))
         {
-            Report(new Result("now", Entry: null, EntryId: entryId));
+            Report(new Result("now", Entry: null) { Subject = entryId });
         }
     }
 
@@ -119,8 +123,7 @@ internal sealed class FairReader : EntrySource
     private async Task<TurnReply> TakeTurnsAsync(DedicatedConnection commands, bool mustRecover)
     {
         CollectResults();
-        var ended = _sending.Count(result => result.Entry is not null);
-        var free = Group.Options.MaxConcurrency - _tickets.Count + ended;
+        var free = CountFreeWorkers();
         var count = free > 0 ? _inFlight.CountToRead(free) : 0;
         var arguments = ArgumentsOf(count, mustRecover ? _tickets.Keys : null);
 
@@ -131,9 +134,22 @@ internal sealed class FairReader : EntrySource
         return new TurnReply(reply);
     }
 
+    /// <summary>Returns the number of entries that could start soon. A taken entry can no longer be overtaken or paused.</summary>
+    private int CountFreeWorkers()
+    {
+        if (Group.Hold.IsActive)
+        {
+            return 0;
+        }
+
+        var ended = _sending.Count(result => result.Entry is not null);
+        var free = Group.Options.MaxConcurrency - _tickets.Count + ended;
+        return Math.Min(free, Group.Options.MaxAwaitingPermit - Volatile.Read(ref _awaitingPermit));
+    }
+
     private TimeSpan SleepFor(long millisecondsUntilDue)
     {
-        var isBusy = _tickets.Count >= Group.Options.MaxConcurrency;
+        var isBusy = CountFreeWorkers() <= 0;
         if (isBusy || millisecondsUntilDue < 0)
         {
             return PollInterval;
@@ -150,8 +166,15 @@ internal sealed class FairReader : EntrySource
         }
     }
 
+    private void OnPermit()
+    {
+        Interlocked.Decrement(ref _awaitingPermit);
+        _wakeUps.Wake(WakeUps.Entries);
+    }
+
     private void Report(Result result)
     {
+        result.Entry?.EndWaitForPermit();
         _results.Enqueue(result);
         _wakeUps.Wake(WakeUps.Entries);
     }
@@ -187,9 +210,9 @@ internal sealed class FairReader : EntrySource
         foreach (var result in _sending)
         {
             arguments.Add(result.Kind);
-            arguments.Add(result.Entry is null ? result.EntryId : _tickets[result.Entry]);
+            arguments.Add(result.Entry is null ? result.Subject : _tickets[result.Entry]);
             arguments.Add(result.Delay.TotalMilliseconds);
-            arguments.Add(result.IsRetry ? result.Entry!.Attempts.ToRecord() : RedisValue.EmptyString);
+            arguments.Add(result.IsRetry ? result.Entry!.Attempts.ToRecord() : result.NewQueue);
         }
 
         return [.. arguments];
@@ -221,17 +244,51 @@ internal sealed class FairReader : EntrySource
         StreamMetrics.Reclaimed.Add(turn.Recovered, Group.Tags);
         StreamMetrics.Retries.Add(turn.Retries, Group.Tags);
 
-        var entries = turn.Entries;
-        var ids = entries.Select(entry => entry.Id);
-        var tickets = ids.Zip(turn.Tickets).ToDictionary();
-        var added = _inFlight.Add(entries, commands, isFair: true);
+        List<StreamEntryReply> entries = [];
+        Dictionary<string, RedisValue> tickets = [];
+        foreach (var (entry, ticket) in turn.Entries.Zip(turn.Tickets))
+        {
+            if (!TryMove(entry, ticket))
+            {
+                entries.Add(entry);
+                tickets.Add(entry.Id, ticket);
+            }
+        }
+
+        var added = _inFlight.Add([.. entries], commands, isFair: true);
         foreach (var entry in added)
         {
-            _tickets.Add(entry, tickets[entry.Id]);
+            Track(entry, tickets[entry.Id]);
         }
 
         return _dispatcher.AddAsync(added, stopping);
     }
+
+    /// <summary>Moves an entry whose publisher did not know the fairness key to the queue of its key.</summary>
+    /// <remarks>Otherwise, all tenants with such entries would share one queue, and wait for each other's retries.</remarks>
+    private bool TryMove(StreamEntryReply entry, RedisValue ticket)
+    {
+        if (KeyOf(ticket).Length > 0 || _routes.Of(entry.Fields)?.FindQueue(entry.Fields) is not { } queue)
+        {
+            return false;
+        }
+
+        Report(new Result("move", Entry: null) { Subject = ticket, NewQueue = $"{queue.Key}\0{queue.Lane}" });
+        return true;
+    }
+
+    private void Track(InFlightEntry entry, RedisValue ticket)
+    {
+        _tickets.Add(entry, ticket);
+        entry.FairnessKey = KeyOf(ticket);
+        if (Group.Limits is not null)
+        {
+            Interlocked.Increment(ref _awaitingPermit);
+            entry.OnPermit = OnPermit;
+        }
+    }
+
+    private static string KeyOf(RedisValue ticket) => ticket.ToString().Split('\0')[0];
 
     /// <summary>The reply of <c>take-turns.lua</c>.</summary>
     private sealed class TurnReply(RedisResult reply)
@@ -254,8 +311,13 @@ internal sealed class FairReader : EntrySource
     }
 
     /// <summary>The arguments of <c>record_result</c> in <c>take-turns.lua</c>.</summary>
-    private sealed record Result(string Kind, InFlightEntry? Entry, TimeSpan Delay = default, string? EntryId = null)
+    private sealed record Result(string Kind, InFlightEntry? Entry, TimeSpan Delay = default)
     {
+        /// <summary>Gets the entry id or the ticket if the entry is not in flight.</summary>
+        public RedisValue Subject { get; init; }
+
+        public RedisValue NewQueue { get; init; } = RedisValue.EmptyString;
+
         public bool IsRetry => Kind is "retry" or "hold";
     }
 }

@@ -171,13 +171,15 @@ internal sealed record GroupContext(
     /// <param name="workAsync">The work to repeat.</param>
     /// <param name="until">A token that ends the repetition.</param>
     /// <param name="alsoInStandby">true to run the work in a standby region too; false if it writes to Redis.</param>
+    /// <param name="startNow">true to begin at once; false to begin after the first interval.</param>
     public Task RepeatAsync(
         string name,
         Func<CancellationToken, Task> workAsync,
         CancellationToken until,
-        bool alsoInStandby = false)
+        bool alsoInStandby = false,
+        bool startNow = false)
     {
-        return Loop.EveryAsync(Options.MinIdle / 3, Clock, RunAsync, e => Report(name, e), until);
+        return Loop.EveryAsync(Options.MinIdle / 3, Clock, RunAsync, e => Report(name, e), until, startNow);
 
         async Task RunAsync()
         {

@@ -75,6 +75,12 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
     /// <summary>Gets or sets the size that <see cref="InFlightEntries"/> counts for the entry, under its lock.</summary>
     public long WaitingBytes { get; set; }
 
+    /// <summary>Gets or sets the fairness key of the entry's queue; null if the group has no fairness key.</summary>
+    public string? FairnessKey { get; set; }
+
+    /// <summary>Gets or sets the callback for <see cref="EndWaitForPermit"/>.</summary>
+    public Action? OnPermit { get; set; }
+
     public bool IsLoaded => Fields.Length > 0;
 
     public string? EventName => Field(StreamFields.RawEventType);
@@ -89,6 +95,14 @@ internal sealed class InFlightEntry(StreamEntryReply delivered, DedicatedConnect
 
     /// <summary>Returns whether a reply has the same event. After a failover, another event can have this entry id.</summary>
     public bool Is(StreamEntryReply reply) => EventId == StreamFields.Find(reply.Fields, StreamFields.RawEventId);
+
+    /// <summary>Reports that the entry has a permit of its group, or no longer needs one. Only the first call counts.</summary>
+    public void EndWaitForPermit()
+    {
+        var onPermit = OnPermit;
+        OnPermit = null;
+        onPermit?.Invoke();
+    }
 
     public void Load(StreamEntryReply reply) => Fields = reply.Fields;
 

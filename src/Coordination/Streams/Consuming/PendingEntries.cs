@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
 using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Streams.Consuming;
@@ -11,6 +12,9 @@ namespace AspireRedis.Coordination.Streams.Consuming;
 [SuppressMessage("Design", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose.")]
 internal sealed class PendingEntries(GroupContext group, InFlightEntries inFlight, Dispatcher dispatcher)
 {
+    // The consumer that has the entries in the queues of fairness keys; see key-queues.lua.
+    private const string Backlog = "(backlog)";
+
     private const int ClaimBatch = 100;
     private const int RefreshBatch = 500;
 
@@ -20,9 +24,12 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     private static readonly RedisScript s_forget
         = RedisScript.Load<PendingEntries>("forget-consumers", repeatable: true);
     private static readonly RedisScript s_refresh = RedisScript.Load<PendingEntries>("refresh", repeatable: true);
+    private static readonly RedisScript s_deleteQueues
+        = RedisScript.Load<PendingEntries>("delete-queues", repeatable: true);
 
     private readonly SemaphoreSlim _claiming = new(1);
     private string _cursor = "0-0";
+    private volatile bool _hasResumed;
 
     private TimeSpan IdleWhenDue => group.Options.MinIdle - group.Precedence;
 
@@ -32,20 +39,17 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     public async Task<string> ResumeAsync(CancellationToken stopping)
     {
         await LearnSizeAsync(stopping).ConfigureAwait(false);
-        var last = "0-0";
-        while (true)
+        if (group.Fence is null)
         {
-            var ids = await ListAsync(last, inFlight.CountToRead(ClaimBatch), stopping).ConfigureAwait(false);
-            if (ids.Length == 0)
-            {
-                return last;
-            }
-
-            // Claiming an entry that is in flight would count as another delivery.
-            await ClaimAsync(s_claim, () => [group.Fence is not null, .. inFlight.Except(ids)], stopping)
-                .ConfigureAwait(false);
-            last = ids[^1];
+            // If the fairness key was removed, newer entries must not overtake those that were waiting in its queues.
+            await ClaimAllAsync(Backlog, stopping).ConfigureAwait(false);
         }
+
+        var owner = group.Fence is null ? group.Consumer : null;
+        var last = await ClaimAllAsync(owner, stopping).ConfigureAwait(false);
+        await DeleteQueuesAsync(stopping).ConfigureAwait(false);
+        _hasResumed = true;
+        return last;
     }
 
     /// <summary>Claims the entries of crashed instances, and removes the names of consumers that stopped long ago.</summary>
@@ -55,6 +59,12 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
     /// </remarks>
     public async Task ReclaimAsync(CancellationToken stopping)
     {
+        if (!_hasResumed)
+        {
+            // Two loops would dispatch a long backlog out of order.
+            return;
+        }
+
         await LearnSizeAsync(stopping).ConfigureAwait(false);
         var minIdle = (long)group.Options.MinIdle.TotalMilliseconds;
         do
@@ -93,7 +103,8 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         string[] unseen = [];
         if (group.Fence is null)
         {
-            unseen = await ListAsync(lastId, group.Options.BatchSize, cancellationToken).ConfigureAwait(false);
+            unseen = await ListAsync(group.Consumer, lastId, group.Options.BatchSize, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         var queued = inFlight.Snapshot().Where(entry => entry.State == EntryState.Queued);
@@ -136,13 +147,45 @@ internal sealed class PendingEntries(GroupContext group, InFlightEntries inFligh
         }
     }
 
-    /// <summary>Returns the ids of this consumer's pending entries or, in a partition, of all pending entries.</summary>
-    private async Task<string[]> ListAsync(string after, int count, CancellationToken cancellationToken)
+    /// <summary>Claims the entries of a consumer or, if it is null, of all consumers. Returns the last id.</summary>
+    private async Task<string> ClaimAllAsync(string? owner, CancellationToken stopping)
+    {
+        var last = "0-0";
+        while (true)
+        {
+            var ids = await ListAsync(owner, last, inFlight.CountToRead(ClaimBatch), stopping).ConfigureAwait(false);
+            if (ids.Length == 0)
+            {
+                return last;
+            }
+
+            // Claiming an entry that is in flight would count as another delivery.
+            await ClaimAsync(s_claim, () => [owner is null, .. inFlight.Except(ids)], stopping).ConfigureAwait(false);
+            last = ids[^1];
+        }
+    }
+
+    private async Task DeleteQueuesAsync(CancellationToken stopping)
+    {
+        var fairInstances = StreamKeys.FairInstancesOf(group.Stream, group.Options.Group);
+        var queues = StreamKeys.DataOf(group.Stream, group.Name)[1..];
+        RedisKey[] keys = [group.Stream, fairInstances, .. queues];
+        if ((bool)await group.EvaluateAsync(s_deleteQueues, keys, [group.Name], stopping).ConfigureAwait(false))
+        {
+            group.Logger.LogWarning(
+                "Group {Group} of {Stream} has no FairnessKey in this instance. "
+                + "The instance has taken over the backlogs of all keys, and ignores their pauses and limits.",
+                group.Options.Group, group.Stream);
+        }
+    }
+
+    /// <summary>Returns the ids of a consumer's pending entries or, if it is null, of all pending entries.</summary>
+    private async Task<string[]> ListAsync(string? owner, string after, int count, CancellationToken cancellationToken)
     {
         List<RedisValue> arguments = [group.Name, after, count];
-        if (group.Fence is null)
+        if (owner is not null)
         {
-            arguments.Add(group.Consumer);
+            arguments.Add(owner);
         }
 
         var ids = await group.EvaluateAsync(s_list, [group.Stream], [.. arguments], cancellationToken)

@@ -17,7 +17,7 @@ local recovered, has_more = 0, false
 
 local function ticket_of(entry)
   local key = field_of(entry, 'fairness_key') or ''
-  -- If the publisher did not know the ordering key, one lane for all such entries keeps their order.
+  -- If the publisher did not know the keys, one lane keeps all such entries in order until an instance moves them.
   local lane = field_of(entry, 'ordering_hash') or (is_ordered[field_of(entry, 'event_type') or ''] and '*' or '')
   local ms, sequence = string.match(entry[1], '^(%d+)-(%d+)$')
   local position = string.char(64 + #ms) .. ms .. string.char(64 + #sequence) .. sequence
@@ -38,7 +38,18 @@ local function take_back(ticket, record)
   changed_keys[ticket.key] = true
 end
 
--- The kinds are 'done', 'retry', 'hold' (a retry that holds back the whole key), and 'now', which ends the delay of an entry id.
+-- Takes an entry back without counting its delivery, and puts it into another queue: a key and a lane.
+local function move(ticket, queue, deliveries)
+  local record = redis.call('HGET', attempts, ticket.id)
+  redis.call('XCLAIM', stream, group, BACKLOG, 0, ticket.id, 'RETRYCOUNT', record and math.max(0, deliveries - 1) or 1, 'JUSTID')
+  finish(ticket)
+  if record then redis.call('HSET', attempts, ticket.id, record) end
+  local key, lane = string.match(queue, '^(%Z*)%z(%Z*)$')
+  enqueue(make_ticket(key, ticket.position, lane))
+end
+
+-- The kinds are 'done', 'retry', 'hold' (a retry that holds back the whole key), 'move', whose record is the new queue, and 'now', which
+-- ends the delay of an entry id.
 local function record_result(kind, text, delay, record)
   if kind == 'now' then
     local entry = redis.call('XRANGE', stream, text, text)[1]
@@ -48,12 +59,12 @@ local function record_result(kind, text, delay, record)
   local ticket = parse_ticket(text)
   local pending = pending_of(ticket)
   if kind == 'hold' then redis.call('ZADD', holds, 'GT', now + delay, ticket.key) end
-  if not pending then
-    finish(ticket)
-  elseif kind ~= 'done' and pending[2] == consumer then
-    take_back(ticket, record)
-    redis.call('ZADD', delayed, now + delay, ticket.text)
-  end
+  if not pending then return finish(ticket) end
+  -- After a lost reply or a failover, the entry can have another ticket. The next recovery then requeues it.
+  if kind == 'done' or pending[2] ~= consumer or not redis.call('ZSCORE', running, text) then return end
+  if kind == 'move' then return move(ticket, record, pending[4]) end
+  take_back(ticket, record)
+  redis.call('ZADD', delayed, now + delay, ticket.text)
 end
 
 -- Requeues the entries of crashed instances, and those that this consumer never received.
@@ -180,7 +191,7 @@ take_turns()
 update_keys()
 
 local due = math.min(earliest(turns), earliest(delayed))
-if count > 0 and not entries[1] and due > now + 1000 then
+if not entries[1] and due > now + 1000 then
   -- This read returns nothing, but shows that the instance runs. Otherwise, a group whose keys must all wait would look dead.
   redis.call('XREADGROUP', 'GROUP', group, consumer, 'STREAMS', stream, '18446744073709551615-0')
 end
