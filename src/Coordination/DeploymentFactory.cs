@@ -19,31 +19,68 @@ internal static class DeploymentFactory
     public static RedisDeployment Connect(IServiceProvider provider, string connectionName, IServiceCollection? guarded)
     {
         var configuration = provider.GetService<IConfiguration>();
-        var text = RedisConnectionString.Find(key => configuration?[key], connectionName, out var map)
-            ?? throw new InvalidOperationException($"No Redis connection string is configured. Set ConnectionStrings:{connectionName}.");
-        var options = RedisConnectionString.Parse(text);
-        options = FindAspireOptions(provider, connectionName, options)?.Clone() ?? options;
-        provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName).ConfigureConnection?.Invoke(options);
+        var text = RedisConnectionString.Find(key => configuration?[key], connectionName, out var map);
+        if (configuration is null || text is null)
+        {
+            throw new InvalidOperationException(
+                $"No Redis connection string is configured. Set ConnectionStrings:{connectionName}.");
+        }
+
+        var options = CreateOptions(provider, connectionName, text, map);
+        RedisConnectionString.FollowCredentials(
+            configuration,
+            () => RedisConnectionString.Find(key => configuration[key], connectionName, out _),
+            options);
+
+        var isCluster = RedisConnectionString.IsOfCluster(text, out _, out var forcesFailover);
+        IWriteGuardProvider? guard = null;
+        if (guarded is not null)
+        {
+            guard = FindWriteGuard(provider, guarded);
+            ValidateRegion(guard, configuration[RegionName], isCluster);
+        }
+
+        var loggers = provider.GetRequiredService<ILoggerFactory>();
+        return isCluster
+            ? RedisDeployment.ForCluster(options, loggers, forcesFailover)
+            : RedisDeployment.Open(options, loggers, guard);
+    }
+
+    private static ConfigurationOptions CreateOptions(
+        IServiceProvider provider,
+        string connectionName,
+        string connectionString,
+        EndpointMap? map)
+    {
+        var parsed = RedisConnectionString.Parse(connectionString);
+        var options = FindAspireOptions(provider, connectionName, parsed)?.Clone() ?? parsed;
+
+        var settings = provider.GetRequiredService<IOptionsMonitor<RedisCoordinationOptions>>().Get(connectionName);
+        settings.ConfigureConnection?.Invoke(options);
         map?.ApplyTo(options);
         options.ClientName ??= provider.GetService<IHostEnvironment>()?.ApplicationName.Replace(' ', '-');
-        RedisConnectionString.FollowCredentials(
-            configuration!, () => RedisConnectionString.Find(key => configuration![key], connectionName, out _), options);
-        var loggers = provider.GetRequiredService<ILoggerFactory>();
-        var isCluster = RedisConnectionString.IsOfCluster(text, out _, out var forcesFailover);
-        var guard = guarded is null ? null : FindWriteGuard(provider, guarded);
-        if (guard is not null || (guarded is not null && !string.IsNullOrWhiteSpace(configuration![RegionName])))
+        return options;
+    }
+
+    private static void ValidateRegion(IWriteGuardProvider? guard, string? regionName, bool isCluster)
+    {
+        if (guard is null && string.IsNullOrWhiteSpace(regionName))
         {
-            if (isCluster)
-            {
-                throw new NotSupportedException("Regions are not supported on a Redis Cluster. Use a Sentinel deployment in each region.");
-            }
-            if (guard is null)
-            {
-                throw new InvalidOperationException($"{RegionName} is set, but nothing prevents a standby region from accepting writes. Call "
-                    + "builder.AddRedisRegion() from the package AspireRedis.Regions before AddRedisCoordination().");
-            }
+            return;
         }
-        return isCluster ? RedisDeployment.ForCluster(options, loggers, forcesFailover) : RedisDeployment.Open(options, loggers, guard);
+
+        if (isCluster)
+        {
+            throw new NotSupportedException(
+                "Regions are not supported on a Redis Cluster. Use a Sentinel deployment in each region.");
+        }
+
+        if (guard is null)
+        {
+            throw new InvalidOperationException(
+                $"{RegionName} is set, but nothing prevents a standby region from accepting writes. Call "
+                + "builder.AddRedisRegion() from the package AspireRedis.Regions before AddRedisCoordination().");
+        }
     }
 
     /// <summary>
@@ -55,7 +92,8 @@ internal static class DeploymentFactory
         var monitor = provider.GetRequiredService<IOptionsMonitor<ConfigurationOptions>>();
         try
         {
-            return Array.Find([monitor.Get(connectionName), monitor.CurrentValue], other => other.EndPoints.SequenceEqual(own.EndPoints));
+            ConfigurationOptions[] candidates = [monitor.Get(connectionName), monitor.CurrentValue];
+            return Array.Find(candidates, other => other.EndPoints.SequenceEqual(own.EndPoints));
         }
         catch (ArgumentException)
         {
@@ -77,10 +115,18 @@ internal static class DeploymentFactory
         {
             return (IWriteGuardProvider)provider.GetRequiredService(guard.ServiceType);
         }
-        return unkeyed.Find(service => IsWriteGuard(service.ImplementationType ?? service.ImplementationInstance?.GetType())) is { } hidden
-            ? throw new InvalidOperationException($"The write guard is registered only as {hidden.ServiceType.Name}, so it would not guard "
-                + "any writes. Register it as a singleton of its own type too.")
-            : null;
+
+        foreach (var service in unkeyed)
+        {
+            if (IsWriteGuard(service.ImplementationType ?? service.ImplementationInstance?.GetType()))
+            {
+                throw new InvalidOperationException(
+                    $"The write guard is registered only as {service.ServiceType.Name}, so it would not guard "
+                    + "any writes. Register it as a singleton of its own type too.");
+            }
+        }
+
+        return null;
 
         static bool IsWriteGuard(Type? type) => type?.IsAssignableTo(typeof(IWriteGuardProvider)) == true;
     }

@@ -37,7 +37,10 @@ public sealed class RedisAccessRules
     /// <summary>Allows reading and changing records, and their indexes.</summary>
     /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.</param>
     public RedisAccessRules Records(params string[] names)
-        => With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]).Locks([.. names.Select(n => $"lock:{n}:")]);
+    {
+        var rules = With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]);
+        return rules.Locks([.. names.Select(name => $"lock:{name}:")]);
+    }
 
     /// <summary>Allows <see cref="Records"/> that are the fold of their events. Also allow <see cref="Publishes"/> for these.</summary>
     /// <param name="names">The names of the record types.</param>
@@ -46,15 +49,21 @@ public sealed class RedisAccessRules
 
     /// <summary>Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.</summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
-    public RedisAccessRules Publishes(params string[] streams) => With(
-        $"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams,
-        stream => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"]).WithMarks(streams);
+    public RedisAccessRules Publishes(params string[] streams)
+    {
+        return With($"{Strings} {Hashes} {SortedSets} {Streams} {Messages}", streams, PatternsOf).WithMarks(streams);
+
+        static string[] PatternsOf(string stream)
+            => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"];
+    }
 
     /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
     /// <param name="group">The name of the group.</param>
     /// <param name="streams">The names of the streams.</param>
     public RedisAccessRules Handles(string group, params string[] streams)
-        => Publishes(streams).With(Groups, streams, KeysOf).Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
+        => Publishes(streams)
+            .With(Groups, streams, KeysOf)
+            .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
     /// <param name="names">The names of the channels, including the <c>channelPrefix</c> of the connection string.</param>
@@ -81,12 +90,27 @@ public sealed class RedisAccessRules
     /// <summary>Allows running recurring jobs and leader services.</summary>
     /// <param name="names">The names of the jobs and services.</param>
     public RedisAccessRules Jobs(params string[] names)
-        => With($"{Strings} {SortedSets}", names, name => [
-            $"~recurring-job-*:{{default}}:{name}*", $"~index:recurring-job-*:{{default}}:{name}:*",
-            "~recurring-job-state:partitions", "~recurring-job-declaration:partitions"])
-            .Locks([.. names.SelectMany(n => new[] { $"job:{{default}}:{n}:", $"lock:recurring-job-*:{{default}}:{n}:", $"leader:{n}" })])
+    {
+        return With($"{Strings} {SortedSets}", names, RecordsOf)
+            .Locks([.. names.SelectMany(LocksOf)])
             .Locks("lock:recurring-job-*:{default}:indexes")
             .WithMarks([.. names.Select(name => $"job:{name}")]);
+
+        static string[] RecordsOf(string name) =>
+        [
+            $"~recurring-job-*:{{default}}:{name}*",
+            $"~index:recurring-job-*:{{default}}:{name}:*",
+            "~recurring-job-state:partitions",
+            "~recurring-job-declaration:partitions",
+        ];
+
+        static string[] LocksOf(string name) =>
+        [
+            $"job:{{default}}:{name}:",
+            $"lock:recurring-job-*:{{default}}:{name}:",
+            $"leader:{name}",
+        ];
+    }
 
     /// <summary>Allows all rate limits, including those of consumer groups.</summary>
     public RedisAccessRules RateLimits() => Locks("ratelimit:");
@@ -96,8 +120,14 @@ public sealed class RedisAccessRules
         => Records("idempotency-claim").Locks("idempotency-lock:").WithMarks(["request"]);
 
     /// <summary>Returns the rules on one line, for <c>ACL SETUSER NAME on &gt;PASSWORD</c> or an ACL file.</summary>
-    public override string ToString() => string.Join(' ', _grants.Distinct().GroupBy(grant => grant.Commands, grant => grant.Pattern)
-        .Select(selector => $"({string.Join(' ', selector)} {selector.Key})").Prepend(Connection));
+    public override string ToString()
+    {
+        var selectors = _grants
+            .Distinct()
+            .GroupBy(grant => grant.Commands, grant => grant.Pattern)
+            .Select(patterns => $"({string.Join(' ', patterns)} {patterns.Key})");
+        return string.Join(' ', selectors.Prepend(Connection));
+    }
 
     // A name with a hash tag is itself the key of its stream.
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
@@ -107,8 +137,17 @@ public sealed class RedisAccessRules
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {
         ArgumentNullException.ThrowIfNull(names);
-        return Array.Exists(names, name => string.IsNullOrEmpty(name) || name.Any(c => char.IsWhiteSpace(c) || c is '(' or ')'))
-            ? throw new ArgumentException("A name in an ACL rule must not be empty, or contain a space or a parenthesis.", nameof(names))
-            : new([.. _grants, .. names.SelectMany(patternsOf).Select(pattern => (commands, pattern))]);
+        if (!Array.TrueForAll(names, IsValidName))
+        {
+            throw new ArgumentException(
+                "A name in an ACL rule must not be empty, or contain a space or a parenthesis.",
+                nameof(names));
+        }
+
+        var added = names.SelectMany(patternsOf).Select(pattern => (commands, pattern));
+        return new RedisAccessRules([.. _grants, .. added]);
     }
+
+    private static bool IsValidName(string name)
+        => !string.IsNullOrEmpty(name) && !name.Any(c => char.IsWhiteSpace(c) || c is '(' or ')');
 }

@@ -8,8 +8,8 @@ namespace AspireRedis.Coordination;
 internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults, ILeaseProvider locks)
     : IRedisCommands
 {
-    private const string Leased = "ASPIREREDIS_LEASED";
-    private const string OwnError = "ASPIREREDIS_SCRIPT";
+    private const string LeasedErrorCode = "ASPIREREDIS_LEASED";
+    private const string ScriptErrorCode = "ASPIREREDIS_SCRIPT";
 
     private static readonly ScriptOptions s_defaults = new();
     private static readonly string s_before = RedisScript.Load<RedisCommands>("before-script").Text;
@@ -24,31 +24,41 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentNullException.ThrowIfNull(arguments);
         options ??= s_defaults;
-        RedisKey[] leaseKeys = [.. LeaseKeysOf(options).SelectMany(lease => new[] { lease.Lease, lease.Queue })];
-        if (keys.Length + leaseKeys.Length == 0 || Array.Exists(keys, key => Array.IndexOf(leaseKeys, key) >= 0))
-        {
-            throw new ArgumentException("A script needs at least one key or lock, and the key of a lock cannot hold data.", nameof(keys));
-        }
-        var first = keys.Length > 0 ? keys[0] : leaseKeys[0];
-        // The server would reject the write that WAIT needs.
-        var durability = script.IsReadOnly ? Durability.Memory
-            : options.Durability ?? await defaults.ForAsync(first, cancellationToken).ConfigureAwait(false);
-        RedisKey[] allKeys = [.. keys, .. leaseKeys, durability == Durability.Memory ? first : $"commit:{HashTag.Of(first!)}"];
 
-        var (mustQueue, mayHaveRun) = (false, false);
+        RedisKey[] leaseKeys = [.. LeaseKeysOf(options).SelectMany(lease => new[] { lease.Lease, lease.Queue })];
+        if (keys.Length + leaseKeys.Length == 0 || keys.Intersect(leaseKeys).Any())
+        {
+            throw new ArgumentException(
+                "A script needs at least one key or lock, and the key of a lock cannot hold data.",
+                nameof(keys));
+        }
+
+        var first = keys.Length > 0 ? keys[0] : leaseKeys[0];
+        var durability = await DurabilityOfAsync(script, options, first, cancellationToken).ConfigureAwait(false);
+        RedisKey commitKey = durability == Durability.Memory ? first : $"commit:{HashTag.Of(first!)}";
+        RedisKey[] allKeys = [.. keys, .. leaseKeys, commitKey];
+
+        var mustQueue = false;
+        var mayHaveRun = false;
         while (true)
         {
             LeaseSet? held = null;
             try
             {
-                held = mustQueue ? await locks.AcquireAsync(options.Locks, LockOptionsOf(options), cancellationToken).ConfigureAwait(false)
-                    : null;
-                return await SendAsync(script, allKeys, arguments, [.. options.Locks.Select(name => held?[name]), .. options.Leases],
-                    durability, cancellationToken).ConfigureAwait(false);
+                if (mustQueue)
+                {
+                    held = await locks.AcquireAsync(options.Locks, LockOptionsOf(options), cancellationToken)
+                        .ConfigureAwait(false);
+                }
+
+                ILease?[] leases = [.. options.Locks.Select(name => held?[name]), .. options.Leases];
+                return await SendAsync(script, allKeys, arguments, leases, durability, cancellationToken)
+                    .ConfigureAwait(false);
             }
             catch (Exception e) when (RefusedLeaseOf(e) is { } index)
             {
-                (mustQueue, mayHaveRun) = (true, mayHaveRun || e is RedisOutcomeUnknownException);
+                mustQueue = true;
+                mayHaveRun |= e is RedisOutcomeUnknownException;
                 if (index >= options.Locks.Count)
                 {
                     var lost = options.Leases[index - options.Locks.Count].ReportFenceRejection();
@@ -59,9 +69,10 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
             {
                 throw new RedisOutcomeUnknownException(e);
             }
-            catch (RedisServerException e) when (e.HasCode(OwnError))
+            catch (RedisServerException e) when (e.HasCode(ScriptErrorCode))
             {
-                throw new RedisServerException(RedisErrorKind.Unknown, CommandFlags.None, e.Message[OwnError.Length..].TrimStart());
+                var message = e.Message[ScriptErrorCode.Length..].TrimStart();
+                throw new RedisServerException(RedisErrorKind.Unknown, CommandFlags.None, message);
             }
             finally
             {
@@ -83,8 +94,45 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
 
     /// <summary>Returns the zero-based index of the lease that kept a script from running; null for any other failure.</summary>
     private static int? RefusedLeaseOf(Exception failure)
-        => (failure is RedisOutcomeUnknownException ? failure.InnerException : failure) is { } refusal && refusal.HasCode(Leased)
-            ? int.Parse(refusal.Message.Split(' ')[1], CultureInfo.InvariantCulture) - 1 : null;
+    {
+        var refusal = failure is RedisOutcomeUnknownException ? failure.InnerException : failure;
+        if (refusal is null || !refusal.HasCode(LeasedErrorCode))
+        {
+            return null;
+        }
+
+        var position = int.Parse(refusal.Message.Split(' ')[1], CultureInfo.InvariantCulture);
+        return position - 1;
+    }
+
+    private static RedisValue BeginWrite(LeaseQueue.QueuedLease? lease)
+    {
+        if (lease is null)
+        {
+            return "";
+        }
+
+        // The server rejects any holder that does not match the lease.
+        return lease.TryBeginWrite() ?? "lost";
+    }
+
+    private static RedisScript Wrap(RedisScript script)
+        => script.Wrap($"{s_before} function aspireredis.script(...)", $"end\n{s_after}");
+
+    private async ValueTask<Durability> DurabilityOfAsync(
+        RedisScript script,
+        ScriptOptions options,
+        RedisKey key,
+        CancellationToken cancellationToken)
+    {
+        if (script.IsReadOnly)
+        {
+            // The server would reject the write that WAIT needs.
+            return Durability.Memory;
+        }
+
+        return options.Durability ?? await defaults.ForAsync(key, cancellationToken).ConfigureAwait(false);
+    }
 
     private IEnumerable<LeaseKeys> LeaseKeysOf(ScriptOptions options)
     {
@@ -95,9 +143,16 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
         }
         foreach (var lease in options.Leases)
         {
-            yield return new LeaseKeys(LeaseQueue.QueuedLease.Of(lease, deployment)?.Key ?? throw new ArgumentException(
-                $"'{lease.Resource}' is not an exclusive lease on this deployment. Pass its fencing token to the script instead.",
-                nameof(options)));
+            var queued = LeaseQueue.QueuedLease.Of(lease, deployment);
+            if (queued is null)
+            {
+                throw new ArgumentException(
+                    $"'{lease.Resource}' is not an exclusive lease on this deployment. "
+                    + "Pass its fencing token to the script instead.",
+                    nameof(options));
+            }
+
+            yield return new LeaseKeys(queued.Key);
         }
     }
 
@@ -107,16 +162,20 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
         CancellationToken cancellationToken)
     {
         var queued = Array.ConvertAll(leases, lease => lease is null ? null : LeaseQueue.QueuedLease.Of(lease, deployment));
-        // The server rejects any holder that does not match the lease.
-        RedisValue[] holders = [.. queued.Select(lease => (RedisValue)(lease is null ? "" : lease.TryBeginWrite() ?? "lost"))];
-        var wrapped = s_wrapped.GetValue(script, static own => own.Wrap($"{s_before} function aspireredis.script(...)", $"end\n{s_after}"));
-        var result = await writer.EvaluateAsync(
-            wrapped, keys, [.. arguments, .. holders, holders.Length, durability != Durability.Memory], durability, cancellationToken)
+        var holders = Array.ConvertAll(queued, BeginWrite);
+        RedisValue[] allArguments = [.. arguments, .. holders, holders.Length, durability != Durability.Memory];
+
+        var wrapped = s_wrapped.GetValue(script, Wrap);
+        var result = await writer.EvaluateAsync(wrapped, keys, allArguments, durability, cancellationToken)
             .ConfigureAwait(false);
+
         // An earlier attempt of a repeatable script may still be on its way.
         if (!script.Repeatable)
         {
-            Array.ForEach(queued, lease => lease?.EndWrite());
+            foreach (var lease in queued)
+            {
+                lease?.EndWrite();
+            }
         }
         return result;
     }

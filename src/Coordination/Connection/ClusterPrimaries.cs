@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 internal sealed class ClusterPrimaries
 {
     private readonly Lock _lock = new();
-    private readonly RedisPrimary _nowhere;
+    private readonly RedisPrimary _unknownShard;
     private RedisPrimary?[] _primaries = [];
 
     /// <param name="cluster">The follower that tracks the shards.</param>
@@ -15,7 +15,10 @@ internal sealed class ClusterPrimaries
     public ClusterPrimaries(ClusterFollower cluster, ConfigurationOptions options)
     {
         Cluster = cluster;
-        _nowhere = new RedisPrimary(() => throw Nowhere(), () => options, owner: PrimaryOf, index: -1) { Clock = cluster.Clock };
+        _unknownShard = new RedisPrimary(() => throw NoShard(), () => options, owner: PrimaryOf, index: -1)
+        {
+            Clock = cluster.Clock,
+        };
     }
 
     public ClusterFollower Cluster { get; }
@@ -24,12 +27,12 @@ internal sealed class ClusterPrimaries
     public IReadOnlyList<RedisPrimary> All => [.. Cluster.Shards.Select(PrimaryOf)];
 
     /// <summary>Gets the primary of an arbitrary shard. While no shard is known, its commands fail and are retried.</summary>
-    public RedisPrimary Any => Cluster.Shards is [var first, ..] ? PrimaryOf(first) : _nowhere;
+    public RedisPrimary Any => Cluster.Shards is [var first, ..] ? PrimaryOf(first) : _unknownShard;
 
     /// <summary>
     /// Returns the primary that serves a key. While the shard is unknown, commands on the returned primary fail and are retried.
     /// </summary>
-    public RedisPrimary PrimaryOf(RedisKey key) => Cluster.ShardOf(KeySlot.Of(key)) is { } shard ? PrimaryOf(shard) : _nowhere;
+    public RedisPrimary PrimaryOf(RedisKey key) => PrimaryOfSlot(KeySlot.Of(key));
 
     /// <summary>Returns the primary that serves all keys of a script.</summary>
     /// <exception cref="ArgumentException">The keys are in different slots, so no node would accept the script.</exception>
@@ -41,17 +44,29 @@ internal sealed class ClusterPrimaries
             if (KeySlot.Of(keys[i]) != slot)
             {
                 throw new ArgumentException(
-                    $"'{keys[0]}' and '{keys[i]}' are in different slots of the cluster. All keys of a script must have the same hash tag, for example 'stock:{{5}}' and 'orders:{{5}}'.",
+                    $"'{keys[0]}' and '{keys[i]}' are in different slots of the cluster. All keys of a script must "
+                    + "have the same hash tag, for example 'stock:{5}' and 'orders:{5}'.",
                     nameof(keys));
             }
         }
-        return Cluster.ShardOf(slot) is { } shard ? PrimaryOf(shard) : _nowhere;
+        return PrimaryOfSlot(slot);
+    }
+
+    private RedisPrimary PrimaryOfSlot(int slot)
+    {
+        var shard = Cluster.ShardOf(slot);
+        return shard is null ? _unknownShard : PrimaryOf(shard);
     }
 
     private RedisPrimary PrimaryOf(ClusterShard shard)
     {
         var primaries = Volatile.Read(ref _primaries);
-        return shard.Index < primaries.Length && primaries[shard.Index] is { } primary ? primary : AddPrimary(shard);
+        if (shard.Index < primaries.Length && primaries[shard.Index] is { } primary)
+        {
+            return primary;
+        }
+
+        return AddPrimary(shard);
     }
 
     private RedisPrimary AddPrimary(ClusterShard shard)
@@ -62,20 +77,35 @@ internal sealed class ClusterPrimaries
             {
                 return known;
             }
+            var primary = new RedisPrimary(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index)
+            {
+                Clock = Cluster.Clock,
+            };
+
             var primaries = _primaries.ToArray();
             Array.Resize(ref primaries, Math.Max(primaries.Length, shard.Index + 1));
-            var primary = primaries[shard.Index] =
-                new RedisPrimary(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index)
-                {
-                    Clock = Cluster.Clock,
-                };
+            primaries[shard.Index] = primary;
             Volatile.Write(ref _primaries, primaries);
             return primary;
         }
     }
 
-    private RedisConnectionException Nowhere() => new(ConnectionFailureType.UnableToConnect, CommandFlags.None,
-        Cluster.Refusal is { } refusal ? $"No shard of the cluster is known: {refusal}"
-        : Cluster.TopologyReady.IsCompleted ? "No shard of the cluster serves the slot."
-        : $"No shard of the cluster is known: no node has replied since this process started. {Cluster.UnavailableReason}");
+    private RedisConnectionException NoShard()
+        => new(ConnectionFailureType.UnableToConnect, CommandFlags.None, ExplainMissingShard());
+
+    private string ExplainMissingShard()
+    {
+        if (Cluster.Refusal is { } refusal)
+        {
+            return $"No shard of the cluster is known: {refusal}";
+        }
+
+        if (Cluster.TopologyReady.IsCompleted)
+        {
+            return "No shard of the cluster serves the slot.";
+        }
+
+        return "No shard of the cluster is known: no node has replied since this process started. "
+            + Cluster.UnavailableReason;
+    }
 }

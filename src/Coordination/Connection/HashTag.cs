@@ -21,16 +21,33 @@ internal static class HashTag
 
     /// <summary>Returns the hash tag of a key, with its braces. For a key without one, returns a hash tag for the same slot.</summary>
     public static string Of(string key)
-        => IndexIn(key) is var open and >= 0 ? key[open..(key.IndexOf('}', open) + 1)]
-        : key.Length > 0 && !key.Contains('}', StringComparison.Ordinal) ? $"{{{key}}}"
-        : OfSlot(KeySlot.Of((RedisKey)key));
+    {
+        var open = IndexIn(key);
+        if (open >= 0)
+        {
+            var close = key.IndexOf('}', open);
+            return key[open..(close + 1)];
+        }
+
+        if (key.Length > 0 && !key.Contains('}', StringComparison.Ordinal))
+        {
+            return $"{{{key}}}";
+        }
+
+        return OfSlot(KeySlot.Of((RedisKey)key));
+    }
 
     /// <summary>Returns a name that has a hash tag unchanged. Puts any other name into the default partition.</summary>
     public static string OrDefault(string name)
-        => IndexIn(name) >= 0 ? name
+    {
+        if (IndexIn(name) >= 0)
+        {
+            return name;
+        }
+
         // Redis reads the hash tag from the first opening brace.
-        : name.Contains('{', StringComparison.Ordinal) ? $"{Default}:{name}"
-        : $"{name}:{Default}";
+        return name.Contains('{', StringComparison.Ordinal) ? $"{Default}:{name}" : $"{name}:{Default}";
+    }
 
     private static string OfSlot(int slot) => $"{{{KeySlot.AnyKey(other => other == slot)}}}";
 }

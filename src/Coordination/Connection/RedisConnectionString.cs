@@ -46,7 +46,8 @@ public static class RedisConnectionString
         var url = TakeUrls(rest, out rest);
         var options = ConfigurationOptions.Parse(rest);
         // Without this check, the client would try to resolve the name until a command times out.
-        if (options.EndPoints.Any(e => e is DnsEndPoint name && Uri.CheckHostName(name.Host) == UriHostNameType.Unknown))
+        var hostNames = options.EndPoints.OfType<DnsEndPoint>();
+        if (hostNames.Any(name => Uri.CheckHostName(name.Host) == UriHostNameType.Unknown))
         {
             throw new ArgumentException(
                 "The connection string has an invalid host name. Use 'host:port', or 'redis://user:password@host:port'.");
@@ -80,9 +81,12 @@ public static class RedisConnectionString
     internal static string? Find(Func<string, string?> settings, string name, out EndpointMap? map)
     {
         var variable = name.Replace('-', '_');
-        map = settings(MapVariable.Replace("NAME", variable.ToUpperInvariant(), StringComparison.Ordinal)) is { Length: > 0 } text
-            ? EndpointMap.Parse(text) : null;
-        return new[] { name, variable }.Select(key => settings($"ConnectionStrings:{key}"))
+        var mapText = settings(MapVariable.Replace("NAME", variable.ToUpperInvariant(), StringComparison.Ordinal));
+        map = string.IsNullOrEmpty(mapText) ? null : EndpointMap.Parse(mapText);
+
+        string[] keys = [name, variable];
+        return keys
+            .Select(key => settings($"ConnectionStrings:{key}"))
             .FirstOrDefault(found => !string.IsNullOrWhiteSpace(found));
     }
 
@@ -98,12 +102,18 @@ public static class RedisConnectionString
         {
             try
             {
-                if (find() is { Length: > 0 } text && text != applied)
+                var text = find();
+                if (string.IsNullOrEmpty(text) || text == applied)
                 {
-                    var current = Parse(text);
-                    (options.User, options.Password, applied) = (current.User, current.Password, text);
-                    (options.SentinelUser, options.SentinelPassword) = (current.SentinelUser, current.SentinelPassword);
+                    return;
                 }
+
+                var current = Parse(text);
+                options.User = current.User;
+                options.Password = current.Password;
+                options.SentinelUser = current.SentinelUser;
+                options.SentinelPassword = current.SentinelPassword;
+                applied = text;
             }
             catch (Exception e) when (e is ArgumentException or FormatException)
             {
@@ -146,7 +156,8 @@ public static class RedisConnectionString
                     "All 'redis://' URLs of a connection string must have the same scheme, user, password and database.");
             }
             settings = read;
-            parts[i] = string.Create(CultureInfo.InvariantCulture, $"{url.Host}:{(url.Port < 0 ? 6379 : url.Port)}");
+            var port = url.Port < 0 ? 6379 : url.Port;
+            parts[i] = string.Create(CultureInfo.InvariantCulture, $"{url.Host}:{port}");
         }
         rest = string.Join(',', parts);
         return settings;
@@ -224,8 +235,15 @@ public static class RedisConnectionString
             }
         }
         forcesFailover = words.ContainsKey(Failover);
-        return words.ContainsKey(Topology) || (!forcesFailover ? false
-            : throw new ArgumentException($"'{Failover}=forced' requires '{Topology}=cluster'. Sentinels decide themselves when to fail over.", nameof(connectionString)));
+        var isCluster = words.ContainsKey(Topology);
+        if (forcesFailover && !isCluster)
+        {
+            throw new ArgumentException(
+                $"'{Failover}=forced' requires '{Topology}=cluster'. Sentinels decide themselves when to fail over.",
+                nameof(connectionString));
+        }
+
+        return isCluster;
     }
 
     /// <summary>Removes the given options from a connection string, and returns them with their values.</summary>
@@ -254,22 +272,25 @@ public static class RedisConnectionString
         public static UrlSettings Read(Uri url)
         {
             var login = url.UserInfo.Split(':', 2);
-            var database = url.AbsolutePath.Trim('/');
-            var number = 0;
             if (url.UserInfo.Length > 0 && login.Length == 1)
             {
                 // Some clients interpret a single word as the user, others as the password.
                 throw new ArgumentException("The 'redis://' URL has only one word before '@'. Use 'user:password@' or ':password@'.");
             }
-            if (url.Query.Length > 0 || url.Fragment.Length > 0
-                || (database.Length > 0 && !int.TryParse(database, NumberStyles.None, CultureInfo.InvariantCulture, out number)))
+            var path = url.AbsolutePath.Trim('/');
+            int? database = int.TryParse(path, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
+            if (url.Query.Length > 0 || url.Fragment.Length > 0 || (path.Length > 0 && database is null))
             {
                 throw new ArgumentException(
-                    "In a URL, only a database number can follow the host. Add options after a comma: 'redis://host:6379,ssl=true'.");
+                    "In a URL, only a database number can follow the host. "
+                    + "Add options after a comma: 'redis://host:6379,ssl=true'.");
             }
-            return new(login[0] is { Length: > 0 } user ? Uri.UnescapeDataString(user) : null,
-                login is [_, { Length: > 0 } password] ? Uri.UnescapeDataString(password) : null, database.Length > 0 ? number : null,
-                url.Scheme == "rediss");
+
+            var user = Unescape(login[0]);
+            var password = Unescape(login.ElementAtOrDefault(1));
+            return new UrlSettings(user, password, database, IsTls: url.Scheme == "rediss");
         }
+
+        private static string? Unescape(string? text) => string.IsNullOrEmpty(text) ? null : Uri.UnescapeDataString(text);
     }
 }

@@ -24,7 +24,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class RedisDeployment : IAsyncDisposable
 {
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
 
     // Null if the connection string says that this is a cluster.
     private readonly RedisPrimary? _primary;
@@ -36,7 +36,7 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     // Takes precedence over the primary, as soon as the server has turned out to be a cluster.
     private volatile ClusterPrimaries? _cluster;
-    private volatile IConnectionMultiplexer? _checked;
+    private volatile IConnectionMultiplexer? _verifiedConnection;
     private volatile Exception? _refusal;
     private volatile bool _isReached;
 
@@ -58,7 +58,8 @@ public sealed class RedisDeployment : IAsyncDisposable
         ArgumentNullException.ThrowIfNull(shared);
         ArgumentNullException.ThrowIfNull(options);
         _options = options;
-        _single = [_primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard)];
+        _primary = new RedisPrimary(() => RefuseCluster(shared()), options, guard?.Guard);
+        _single = [_primary];
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
     }
 
@@ -69,28 +70,34 @@ public sealed class RedisDeployment : IAsyncDisposable
         _options = () => options;
         _follower = new PrimaryFollower(loggers.CreateLogger<PrimaryFollower>(), clock);
         _follower.Attach(options);
-        // A region has its own Sentinels, and its servers are replicas while it is a standby.
-        var address = options.Tunnel is PrimaryTunnel || guard is not null ? null : new AddressFollower(
-            options.Tunnel, TimeSpan.FromMilliseconds(options.AsyncTimeout / 2), loggers.CreateLogger<AddressFollower>(), clock);
-        options.Tunnel = address ?? options.Tunnel;
-        var connecting = Connecting = ConnectionAttempt.ConnectAsync(options);
-        _single = [_primary = new RedisPrimary(Shared, _options, guard?.Guard, PrimaryOf) { Address = address, Clock = clock }];
-        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
-        _primary.Starting = address is null ? Task.WhenAny(connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock))
-            : Background.Run(() => DetectTopologyAsync(forCluster, loggers));
-        _watching = address is null ? _watching : Background.Run(async () =>
-        {
-            await _primary.Starting.ConfigureAwait(false);
-            if (_checked is { } single)
-            {
-                await Task.WhenAll(address.WatchAsync(single, _stopping.Token), address.WatchAddressAsync(options, _stopping.Token))
-                    .ConfigureAwait(false);
-            }
-        });
 
-        IConnectionMultiplexer Shared() => _refusal is null && _cluster is null && connecting.IsCompletedSuccessfully ? connecting.Result
-            : throw new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None,
-                _refusal?.Message ?? "This process has not been able to connect to Redis yet.", connecting.Exception?.InnerException);
+        // A region has its own Sentinels, and its servers are replicas while it is a standby.
+        AddressFollower? address = null;
+        if (options.Tunnel is not PrimaryTunnel && guard is null)
+        {
+            var replyTimeout = TimeSpan.FromMilliseconds(options.AsyncTimeout / 2);
+            address = new AddressFollower(options.Tunnel, replyTimeout, loggers.CreateLogger<AddressFollower>(), clock);
+            options.Tunnel = address;
+        }
+
+        Connecting = ConnectionAttempt.ConnectAsync(options);
+        _primary = new RedisPrimary(GetOwnConnection, _options, guard?.Guard, PrimaryOf)
+        {
+            Address = address,
+            Clock = clock,
+        };
+        _single = [_primary];
+        guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
+
+        if (address is null)
+        {
+            _primary.Starting = Task.WhenAny(Connecting, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock));
+        }
+        else
+        {
+            _primary.Starting = Background.Run(() => DetectTopologyAsync(forCluster, loggers));
+            _watching = Background.Run(() => WatchAddressAsync(address, options));
+        }
     }
 
     private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover, TimeProvider clock)
@@ -151,14 +158,40 @@ public sealed class RedisDeployment : IAsyncDisposable
     internal IReadOnlyList<int> MovingSlots => _cluster!.Cluster.MovingSlots;
 
     /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
-    internal Task Connected => Connecting is null ? _cluster?.Cluster.TopologyReady ?? Task.CompletedTask : ConnectOnceAsync();
+    internal Task Connected
+    {
+        get
+        {
+            if (Connecting is not null)
+            {
+                return ConnectOnceAsync();
+            }
+
+            return _cluster?.Cluster.TopologyReady ?? Task.CompletedTask;
+        }
+    }
 
     /// <summary>
     /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the start of the host,
     /// which has already waited for the connection.
     /// </summary>
-    internal bool IsDisconnected => _cluster is { } cluster ? !cluster.Cluster.TopologyReady.IsCompleted
-        : Connecting is { } own && !(own.IsCompletedSuccessfully && own.Result.IsConnected);
+    internal bool IsDisconnected
+    {
+        get
+        {
+            if (_cluster is { } cluster)
+            {
+                return !cluster.Cluster.TopologyReady.IsCompleted;
+            }
+
+            if (Connecting is null)
+            {
+                return false;
+            }
+
+            return !Connecting.IsCompletedSuccessfully || !Connecting.Result.IsConnected;
+        }
+    }
 
     /// <summary>Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.</summary>
     /// <remarks>
@@ -232,7 +265,8 @@ public sealed class RedisDeployment : IAsyncDisposable
         ConfigurationOptions options, ILoggerFactory? loggers = null, bool forcesFailover = false)
     {
         var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
-        await Task.WhenAny(deployment.Connected, Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock)).ConfigureAwait(false);
+        var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock);
+        await Task.WhenAny(deployment.Connected, timeout).ConfigureAwait(false);
         return deployment;
     }
 
@@ -383,27 +417,74 @@ public sealed class RedisDeployment : IAsyncDisposable
     {
         var connection = await Connecting!.ConfigureAwait(false);
         // The connection to a cluster is closed as soon as it is recognized.
-        await (connection.IsConnected || _isReached ? _primary!.Starting : Task.CompletedTask).ConfigureAwait(false);
+        if (connection.IsConnected || _isReached)
+        {
+            await _primary!.Starting.ConfigureAwait(false);
+        }
+    }
+
+    private ConnectionMultiplexer GetOwnConnection()
+    {
+        var connecting = Connecting!;
+        if (_refusal is null && _cluster is null && connecting.IsCompletedSuccessfully)
+        {
+            return connecting.Result;
+        }
+
+        throw new RedisConnectionException(
+            ConnectionFailureType.UnableToConnect,
+            CommandFlags.None,
+            _refusal?.Message ?? "This process has not been able to connect to Redis yet.",
+            connecting.Exception?.InnerException);
+    }
+
+    /// <summary>Follows failovers behind the address, unless the server turns out to be a cluster.</summary>
+    private async Task WatchAddressAsync(AddressFollower address, ConfigurationOptions options)
+    {
+        await _primary!.Starting.ConfigureAwait(false);
+        if (_verifiedConnection is { } connection)
+        {
+            await Task.WhenAll(
+                address.WatchAsync(connection, _stopping.Token),
+                address.WatchAddressAsync(options, _stopping.Token)).ConfigureAwait(false);
+        }
     }
 
     private static bool LeadsToCluster(IConnectionMultiplexer connection)
         => Array.Exists(connection.GetServers(), server => server.ServerType == ServerType.Cluster);
 
     private ClusterPrimaries FollowCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
-        => !string.IsNullOrEmpty(options.ServiceName) || options.Proxy != Proxy.None || options.DefaultDatabase is not (null or 0)
-            ? throw new ArgumentException(
-                "The connection string of a cluster must list some of its nodes. It cannot have a serviceName, a proxy, or a database other than 0.",
-                nameof(options))
-            : new(new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, Clock), options);
+    {
+        if (!string.IsNullOrEmpty(options.ServiceName)
+            || options.Proxy != Proxy.None
+            || options.DefaultDatabase is not (null or 0))
+        {
+            throw new ArgumentException(
+                "The connection string of a cluster must list some of its nodes. "
+                + "It cannot have a serviceName, a proxy, or a database other than 0.",
+                nameof(options));
+        }
+
+        var follower = new ClusterFollower(options, loggers.CreateLogger<ClusterFollower>(), forcesFailover, Clock);
+        return new ClusterPrimaries(follower, options);
+    }
 
     /// <summary>Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.</summary>
     private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
     {
-        if (connection != _checked && connection.IsConnected)
+        if (connection == _verifiedConnection || !connection.IsConnected)
         {
-            _checked = !LeadsToCluster(connection) ? connection : throw new NotSupportedException(
-                "An existing connection cannot be used with a Redis Cluster. Pass its options to RedisDeployment.ConnectAsync instead.");
+            return connection;
         }
+
+        if (LeadsToCluster(connection))
+        {
+            throw new NotSupportedException(
+                "An existing connection cannot be used with a Redis Cluster. "
+                + "Pass its options to RedisDeployment.ConnectAsync instead.");
+        }
+
+        _verifiedConnection = connection;
         return connection;
     }
 
@@ -416,12 +497,12 @@ public sealed class RedisDeployment : IAsyncDisposable
         while (!connection.IsConnected)
         {
             _primary!.DiagnoseIfDisconnected(connection);
-            await Task.Delay(s_look, Clock, _stopping.Token).ConfigureAwait(false);
+            await Task.Delay(s_pollInterval, Clock, _stopping.Token).ConfigureAwait(false);
         }
         _isReached = true;
         if (!LeadsToCluster(connection))
         {
-            _checked = connection;
+            _verifiedConnection = connection;
             return;
         }
         await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
@@ -429,8 +510,8 @@ public sealed class RedisDeployment : IAsyncDisposable
         try
         {
             _cluster = FollowCluster(options, loggers, forcesFailover: false);
-            await Task.WhenAny(_cluster.Cluster.TopologyReady, Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock, _stopping.Token))
-                .ConfigureAwait(false);
+            var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, Clock, _stopping.Token);
+            await Task.WhenAny(_cluster.Cluster.TopologyReady, timeout).ConfigureAwait(false);
         }
         catch (ArgumentException e)
         {

@@ -24,12 +24,13 @@ internal sealed class RedisPrimary(
     public static readonly TimeSpan DefaultRetryTimeout = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan s_openPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_reconnectDelay = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_diagnosisInterval = TimeSpan.FromSeconds(1);
     private static readonly CommandMap s_withoutSelect = CommandMap.Create(["SELECT"], available: false);
 
     // The error that DiagnoseIfDisconnected found, and the time at which the latest check began.
     private volatile Exception? _diagnosis;
-    private long _lookedAt;
+    private long _diagnosedAt;
 
     // Cached, because every command reads it.
     private StrongBox<IPrimarySource?>? _source;
@@ -69,13 +70,22 @@ internal sealed class RedisPrimary(
 
     /// <summary>Gets the server at the other end of the shared connection, for commands about the server itself.</summary>
     /// <exception cref="RedisConnectionException">No primary is connected, for example during a failover.</exception>
-    public IServer Server
-        => Array.Find(Connection.GetServers(), s => s.IsConnected && !s.IsReplica && s.ServerType != ServerType.Sentinel)
-           ?? throw NoPrimary();
+    public IServer Server => Array.Find(Connection.GetServers(), IsConnectedPrimary) ?? throw NoPrimary();
 
     /// <summary>Gets the address of the primary.</summary>
     /// <exception cref="RedisConnectionException">No primary is connected, or the Sentinels have not reported one yet.</exception>
-    public EndPoint EndPoint => Route is { } route ? route.Primary ?? throw NoPrimary() : Server.EndPoint;
+    public EndPoint EndPoint
+    {
+        get
+        {
+            if (Route is not { } route)
+            {
+                return Server.EndPoint;
+            }
+
+            return route.Primary ?? throw NoPrimary();
+        }
+    }
 
     /// <summary>Gets the address of the primary; null if there is currently none.</summary>
     public EndPoint? KnownEndPoint
@@ -100,7 +110,14 @@ internal sealed class RedisPrimary(
     public int Index => index;
 
     /// <summary>Gets the object that locates the primary; null for a server without Sentinels.</summary>
-    public IPrimarySource? Source => (_source ??= new((options().Tunnel as PrimaryTunnel)?.Source)).Value;
+    public IPrimarySource? Source
+    {
+        get
+        {
+            _source ??= new((options().Tunnel as PrimaryTunnel)?.Source);
+            return _source.Value;
+        }
+    }
 
     /// <summary>Gets the object that locates the primary through Sentinels; null if there are no Sentinels.</summary>
     public PrimaryFollower? Follower => Source as PrimaryFollower;
@@ -112,14 +129,17 @@ internal sealed class RedisPrimary(
     /// <exception cref="RedisUnavailableException">This took longer than <see cref="RetryTimeout"/>.</exception>
     public async ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
     {
+        if (Starting.IsCompleted)
+        {
+            return;
+        }
+
+        await Starting.WaitAsync(RetryTimeout, Clock, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
         if (!Starting.IsCompleted)
         {
-            await Starting.WaitAsync(RetryTimeout, Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellationToken.ThrowIfCancellationRequested();
-            if (!Starting.IsCompleted)
-            {
-                throw new RedisUnavailableException(_diagnosis ?? NoPrimary());
-            }
+            throw new RedisUnavailableException(_diagnosis ?? NoPrimary());
         }
     }
 
@@ -127,9 +147,11 @@ internal sealed class RedisPrimary(
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public Task<ServerCapabilities> CapabilitiesAsync(CancellationToken cancellationToken)
     {
-        if (_capabilities is not { IsFaulted: false } known)
+        var known = _capabilities;
+        if (known is null || known.IsFaulted)
         {
-            _capabilities = known = Follower is null ? ServerCapabilities.ReadAsync(this) : Task.FromResult(ServerCapabilities.All);
+            known = Follower is null ? ServerCapabilities.ReadAsync(this) : Task.FromResult(ServerCapabilities.All);
+            _capabilities = known;
         }
         return known.WaitAsync(cancellationToken);
     }
@@ -164,7 +186,10 @@ internal sealed class RedisPrimary(
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
     public Task<T> RunAsync<T>(
         RedisKey? key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
-        => TraceAsync(script: null, async span =>
+    {
+        return TraceAsync(script: null, RunInProfileAsync).AsTask();
+
+        async ValueTask<T> RunInProfileAsync(Activity? span)
         {
             var profile = span is null ? null : CommandProfile.Begin(shared);
             try
@@ -174,20 +199,29 @@ internal sealed class RedisPrimary(
             }
             finally
             {
-                span?.SetCommands(profile!.FinishProfiling().Select(c => c.Command));
+                span?.SetCommands(profile!.FinishProfiling().Select(profiled => profiled.Command));
             }
-        }).AsTask();
+        }
+    }
 
     /// <summary>Returns a section of <c>INFO</c> from the primary, and the address of the primary.</summary>
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public Task<(EndPoint? At, string Info)> InfoAsync(string section, CancellationToken cancellationToken)
-        => Source is ClusterShard cluster
-            ? cluster.InfoAsync(section, cancellationToken)
-            : RunAsync(async database =>
-            {
-                var at = KnownEndPoint;
-                return (at, (string)(await database.ExecuteAsync("INFO", [section], CommandFlags.DemandMaster).ConfigureAwait(false))!);
-            }, repeatable: true, cancellationToken);
+    {
+        if (Source is ClusterShard shard)
+        {
+            return shard.InfoAsync(section, cancellationToken);
+        }
+
+        return RunAsync(ReadAsync, repeatable: true, cancellationToken);
+
+        async Task<(EndPoint? At, string Info)> ReadAsync(IDatabase database)
+        {
+            var address = KnownEndPoint;
+            var info = await database.ExecuteAsync("INFO", [section], CommandFlags.DemandMaster).ConfigureAwait(false);
+            return (address, (string)info!);
+        }
+    }
 
     /// <summary>
     /// Reports the error of a command on a dedicated connection. If the error shows that the node was demoted or no longer serves the slot,
@@ -245,13 +279,22 @@ internal sealed class RedisPrimary(
             }
             catch (RedisConnectionException) when (changed is not null && Clock.GetElapsedTime(start) < bound)
             {
-                await Task.WhenAny(changed, Task.Delay(s_openPause, Clock, cancellationToken)).ConfigureAwait(false);
+                await Task.WhenAny(changed, Task.Delay(s_reconnectDelay, Clock, cancellationToken)).ConfigureAwait(false);
             }
         }
     }
 
-    private RedisConnectionException NoPrimary() => new(ConnectionFailureType.UnableToConnect, CommandFlags.None,
-        Source?.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.");
+    private static bool IsConnectedPrimary(IServer server)
+        => server.IsConnected && !server.IsReplica && server.ServerType != ServerType.Sentinel;
+
+    private RedisConnectionException NoPrimary()
+    {
+        var message = Source?.Refusal is { } refusal ? $"No primary is known: {refusal}" : "No primary is connected.";
+        return new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, message);
+    }
+
+    /// <summary>Returns the primary that currently serves a key. Without a key or a cluster, returns this one.</summary>
+    private RedisPrimary OwnerOf(RedisKey? key) => key is null || owner is null ? this : owner(key.Value);
 
     /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span.</summary>
     public async ValueTask<RedisResult> RunWithRetriesAsync(
@@ -261,15 +304,18 @@ internal sealed class RedisPrimary(
         try
         {
             await ValueLimit.CheckAsync(this, arguments, cancellationToken).ConfigureAwait(false);
-            return await RetryAsync(
-                (database, byText) => byText ? guarded.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
-                    : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster),
-                keys[0], script.Repeatable, isGuarded: !script.IsForAnyRegion, cancellationToken).ConfigureAwait(false);
+            var isGuarded = !script.IsForAnyRegion;
+            return await RetryAsync(SendAsync, keys[0], script.Repeatable, isGuarded, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (PermissionDenied.Explain(e, script.Name, guarded.Text, keys[0]) is { } explained)
         {
             throw explained;
         }
+
+        Task<RedisResult> SendAsync(IDatabase database, bool byText) => byText
+            ? guarded.SendTextAsync(database, keys, arguments, CommandFlags.DemandMaster)
+            : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster);
     }
 
     /// <summary>Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.</summary>
@@ -288,21 +334,27 @@ internal sealed class RedisPrimary(
         var start = Clock.GetTimestamp();
         await WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         // The deployment may have turned out to be a cluster in the meantime.
-        var at = Source is null && key is { } first && owner is not null ? owner(first) : this;
-        var (byText, mayBeApplied) = (false, false);
+        var target = Source is null ? OwnerOf(key) : this;
+        var byText = false;
+        var mayBeApplied = false;
+
         // The Sentinels of a standby region report no primary. The guard then throws, instead of waiting for one.
-        var epoch = guard is not null && (isGuarded || Route is { Primary: null })
-            ? await guard.EnterAsync(cancellationToken).ConfigureAwait(false) : -1;
+        var epoch = -1L;
+        if (guard is not null && (isGuarded || Route is { Primary: null }))
+        {
+            epoch = await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
+        }
+
         try
         {
             while (true)
             {
-                var database = await at.GetDatabaseAsync(at.Route, cancellationToken).ConfigureAwait(false);
+                var database = await target.GetDatabaseAsync(target.Route, cancellationToken).ConfigureAwait(false);
                 try
                 {
                     // A cancellation only ends the wait. The command has already been sent and may still be applied.
                     var result = await sendAsync(database, byText).WaitAsync(cancellationToken).ConfigureAwait(false);
-                    at.Route?.Observer.OnCommandSucceeded(start);
+                    target.Route?.Observer.OnCommandSucceeded(start);
                     if (guard is not null && isGuarded)
                     {
                         await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
@@ -324,8 +376,9 @@ internal sealed class RedisPrimary(
                 catch (Exception e) when (e is not RedisOutcomeUnknownException && RedisFailure.Of(e) != RedisFailureKind.Final)
                 {
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
-                    await at.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
-                    (at, byText) = (key is { } moved && owner is not null ? owner(moved) : this, false);
+                    await target.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
+                    target = OwnerOf(key);
+                    byText = false;
                     if (guard is not null && RedisFailure.Of(e) == RedisFailureKind.NotApplied)
                     {
                         // Another region may have become active in the meantime.
@@ -375,7 +428,12 @@ internal sealed class RedisPrimary(
     private ValueTask<IDatabase> GetDatabaseAsync(PrimaryRoute? route, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        return route?.Gate is { } gate ? GetDatabaseAsync(gate, cancellationToken) : new ValueTask<IDatabase>(GetDatabase());
+        if (route?.Gate is { } gate)
+        {
+            return GetDatabaseAsync(gate, cancellationToken);
+        }
+
+        return new ValueTask<IDatabase>(GetDatabase());
     }
 
     private async ValueTask<IDatabase> GetDatabaseAsync(Task gate, CancellationToken cancellationToken)
@@ -413,10 +471,16 @@ internal sealed class RedisPrimary(
         Route?.Observer.OnCommandFailed(start);
         ReportFailure(failed);
         // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then take 5 s more.
-        if ((unknown && !repeatable) || Clock.GetElapsedTime(start) + s_retryInterval >= RetryTimeout)
+        var isOutOfTime = Clock.GetElapsedTime(start) + s_retryInterval >= RetryTimeout;
+        if (unknown && (!repeatable || isOutOfTime))
         {
-            throw unknown ? new RedisOutcomeUnknownException(failed)
-                : new RedisUnavailableException(Source?.Refusal is not null ? NoPrimary() : _diagnosis ?? failed);
+            throw new RedisOutcomeUnknownException(failed);
+        }
+
+        if (isOutOfTime)
+        {
+            var cause = Source?.Refusal is null ? _diagnosis ?? failed : NoPrimary();
+            throw new RedisUnavailableException(cause);
         }
         await Task.Delay(s_retryInterval, Clock, cancellationToken).ConfigureAwait(false);
     }
@@ -432,20 +496,35 @@ internal sealed class RedisPrimary(
             _diagnosis = null;
             return;
         }
-        var (now, last) = (Clock.GetTimestamp(), Volatile.Read(ref _lookedAt));
-        if (Clock.GetElapsedTime(last, now) >= TimeSpan.FromSeconds(1) && Interlocked.CompareExchange(ref _lookedAt, now, last) == last)
+        var now = Clock.GetTimestamp();
+        var last = Volatile.Read(ref _diagnosedAt);
+        var isDue = Clock.GetElapsedTime(last, now) >= s_diagnosisInterval;
+        if (isDue && Interlocked.CompareExchange(ref _diagnosedAt, now, last) == last)
         {
-            _ = Background.Run(LookAsync);
+            _ = Background.Run(DiagnoseAsync);
         }
 
-        async Task LookAsync()
-            => _diagnosis = await NodeLink.DiagnoseAsync(options(), connection.GetEndPoints()[0], CancellationToken.None)
-                .ConfigureAwait(false);
+        async Task DiagnoseAsync()
+        {
+            var node = connection.GetEndPoints()[0];
+            _diagnosis = await NodeLink.DiagnoseAsync(options(), node, CancellationToken.None).ConfigureAwait(false);
+        }
     }
 
     private async Task<DedicatedConnection> OpenOnceAsync(string purpose, TimeSpan longestReply, CancellationToken cancellationToken)
     {
         var primary = EndPoint;
+        var own = DedicatedOptions(primary, purpose, longestReply);
+        var tunnel = new SingleConnectionTunnel(own.Tunnel);
+        own.Tunnel = tunnel;
+
+        var connection = await ConnectionAttempt.ConnectAsync(own, cancellationToken).ConfigureAwait(false);
+        tunnel.Close();
+        return new DedicatedConnection(connection, primary);
+    }
+
+    private ConfigurationOptions DedicatedOptions(EndPoint primary, string purpose, TimeSpan longestReply)
+    {
         var own = options().Clone();
         if (own.Tunnel is PrimaryTunnel toPrimary)
         {
@@ -472,10 +551,6 @@ internal sealed class RedisPrimary(
             // Otherwise, the client would also send SELECT with each command that it has no method for, such as WAIT.
             own.CommandMap = s_withoutSelect;
         }
-        var tunnel = new SingleConnectionTunnel(own.Tunnel);
-        own.Tunnel = tunnel;
-        var connection = await ConnectionAttempt.ConnectAsync(own, cancellationToken).ConfigureAwait(false);
-        tunnel.Close();
-        return new DedicatedConnection(connection, primary);
+        return own;
     }
 }

@@ -124,16 +124,24 @@ public sealed partial class RedisScript
     /// Returns the script with the check from <paramref name="guard"/>, which makes a server in a standby region reject it.
     /// </summary>
     internal RedisScript Guarded(IWriteGuard guard)
-        => LazyInitializer.EnsureInitialized(ref _guarded, static () => new(StringComparer.Ordinal))
-            .GetOrAdd(guard.Region, static (_, a) => new RedisScript(a.Script.Name, a.Guard.AddCheck(a.Script.Text), a.Script.Repeatable),
-                (Script: this, Guard: guard));
+    {
+        var byRegion = LazyInitializer.EnsureInitialized(ref _guarded, static () => new(StringComparer.Ordinal));
+        if (byRegion.TryGetValue(guard.Region, out var guarded))
+        {
+            return guarded;
+        }
+
+        return byRegion.GetOrAdd(guard.Region, new RedisScript(Name, guard.AddCheck(Text), Repeatable));
+    }
 
     /// <summary>Inserts code at the beginning of a script, without changing its line numbers.</summary>
     internal static string Prepend(string text, string script)
+    {
         // Redis accepts a line that starts with #! only as the first line.
-        => script.StartsWith("#!", StringComparison.Ordinal) && script.IndexOf('\n', StringComparison.Ordinal) is var end and > 0
-            ? $"{script[..(end + 1)]}{OneLine(text)} do end {script[(end + 1)..]}"
-            : $"{OneLine(text)} do end {script}";
+        var hasHeader = script.StartsWith("#!", StringComparison.Ordinal);
+        var codeStart = hasHeader ? script.IndexOf('\n', StringComparison.Ordinal) + 1 : 0;
+        return script.Insert(codeStart, $"{OneLine(text)} do end ");
+    }
 
     /// <summary>Sends the hash of the script (<c>EVALSHA</c>). Fails if the script is not in the server's script cache.</summary>
     internal Task<RedisResult> SendHashAsync(
@@ -147,7 +155,10 @@ public sealed partial class RedisScript
     /// </remarks>
     internal Task<RedisResult> SendTextAsync(
         IDatabase database, RedisKey[] keys, RedisValue[] arguments, CommandFlags flags = CommandFlags.None)
-        => database.ExecuteAsync("EVAL", [Text, keys.Length, .. keys.Select(k => (object)k), .. arguments.Select(a => (object)a)], flags);
+    {
+        List<object> command = [Text, keys.Length, .. keys, .. arguments];
+        return database.ExecuteAsync("EVAL", command, flags);
+    }
 
     /// <summary>Returns true if a script failed because it is not in the server's script cache.</summary>
     internal static bool IsUnknown(Exception exception) => exception is RedisServerException { Kind: RedisErrorKind.NoScript };
@@ -170,17 +181,37 @@ public sealed partial class RedisScript
     /// <summary>Returns the text of a script in the same folder as a class, without inserting its includes.</summary>
     internal static string Read(Type owner, string name)
     {
-        var beside = $"{owner.Namespace}.{name}.lua";
+        using var reader = new StreamReader(owner.Assembly.GetManifestResourceStream(FindResource(owner, name))!);
+        return reader.ReadToEnd();
+    }
+
+    private static string FindResource(Type owner, string name)
+    {
         // The name of a resource starts with the root namespace of the project, followed by the folder. The namespace of the class can
         // differ: the project "my-api" has the root namespace "my_api", but its classes may have no namespace.
-        var found = Array.FindAll(owner.Assembly.GetManifestResourceNames(), r => r.EndsWith($".{name}.lua", StringComparison.Ordinal));
-        var resource = found.Contains(beside) ? beside
-            : found.Length == 1 ? found[0]
-            : throw new InvalidOperationException(found.Length == 0
-                ? $"The script '{name}.lua' is not an embedded resource of {owner.Assembly.GetName().Name}."
-                : $"Several scripts are named '{name}.lua', and none is next to {owner}: {string.Join(", ", found)}. Rename one of them.");
-        using var reader = new StreamReader(owner.Assembly.GetManifestResourceStream(resource)!);
-        return reader.ReadToEnd();
+        var found = Array.FindAll(
+            owner.Assembly.GetManifestResourceNames(),
+            resource => resource.EndsWith($".{name}.lua", StringComparison.Ordinal));
+        if (found.Length == 0)
+        {
+            throw new InvalidOperationException(
+                $"The script '{name}.lua' is not an embedded resource of {owner.Assembly.GetName().Name}.");
+        }
+
+        if (found.Length == 1)
+        {
+            return found[0];
+        }
+
+        var besideOwner = $"{owner.Namespace}.{name}.lua";
+        if (!found.Contains(besideOwner))
+        {
+            throw new InvalidOperationException(
+                $"Several scripts are named '{name}.lua', and none is next to {owner}: {string.Join(", ", found)}. "
+                + "Rename one of them.");
+        }
+
+        return besideOwner;
     }
 
     [GeneratedRegex(@"^[ \t]*--@include[ \t]+(?<name>\S+)", RegexOptions.Multiline)]

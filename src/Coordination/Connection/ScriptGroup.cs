@@ -15,7 +15,7 @@ namespace AspireRedis.Coordination;
 /// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent together, in order of
 /// arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same slot are combined.
 /// <para>
-/// An error in one call fails only that call; see <c>each-call.lua</c>. If the reply to a group is lost, the group is retried only if the
+/// An error in one call fails only that call; see <call>each-call.lua</call>. If the reply to a group is lost, the group is retried only if the
 /// script is repeatable.
 /// </para>
 /// Safe for concurrent use.
@@ -30,7 +30,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     private const int MaxCalls = 64;
 
     private readonly ConcurrentQueue<Call> _queue = new();
-    private int _underWay;
+    private int _pendingCalls;
     private int _scheduled;
 
     // A proxy can look like a single server, but still require that the keys of a script are in one slot.
@@ -46,14 +46,14 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     /// <summary>Sends the calls that have arrived since the last group.</summary>
     public void Execute()
     {
-        var calls = new List<Call>(Math.Min(MaxCalls, _underWay));
-        while (calls.Count < MaxCalls && _queue.TryDequeue(out var call))
+        var calls = new List<Call>(Math.Min(MaxCalls, _pendingCalls));
+        while (calls.Count < MaxCalls && _queue.TryDequeue(out var next))
         {
-            calls.Add(call);
+            calls.Add(next);
         }
         if (calls.Count > 1 && (_needsOneSlot || calls[0].Deployment.IsCluster))
         {
-            foreach (var sameSlot in calls.GroupBy(static c => KeySlot.Of(c.Keys[0])).ToList())
+            foreach (var sameSlot in calls.GroupBy(static call => KeySlot.Of(call.Keys[0])).ToList())
             {
                 _ = SendAsync([.. sameSlot]);
             }
@@ -72,7 +72,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 
     private ValueTask<RedisResult> QueueAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
     {
-        if (Interlocked.Increment(ref _underWay) == 1)
+        if (Interlocked.Increment(ref _pendingCalls) == 1)
         {
             return CallAloneAsync(deployment, keys, arguments);
         }
@@ -103,7 +103,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         }
         finally
         {
-            Interlocked.Decrement(ref _underWay);
+            Interlocked.Decrement(ref _pendingCalls);
         }
     }
 
@@ -116,8 +116,9 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         }
         try
         {
-            RedisKey[] keys = [.. calls.SelectMany(static c => c.Keys)];
-            var replies = await RunAsync(calls[0].Deployment, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
+            RedisKey[] keys = [.. calls.SelectMany(static call => call.Keys)];
+            RedisValue[] arguments = [.. calls.SelectMany(static call => call.Arguments)];
+            var replies = await RunAsync(calls[0].Deployment, keys, arguments).ConfigureAwait(false);
             for (var i = 0; i < calls.Count; i++)
             {
                 Complete(calls[i], replies[i]);
@@ -127,25 +128,32 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             // The group was refused as a whole, for example because the user has no permission for one of its keys.
             _needsOneSlot |= e.HasCode("CROSSSLOT");
-            calls.ForEach(call => _ = SendAloneAsync(call));
+            foreach (var call in calls)
+            {
+                _ = SendAloneAsync(call);
+            }
         }
         catch (Exception e)
         {
-            Interlocked.Add(ref _underWay, -calls.Count);
-            calls.ForEach(call => call.Completion.SetException(e));
+            Interlocked.Add(ref _pendingCalls, -calls.Count);
+            foreach (var call in calls)
+            {
+                call.Completion.SetException(e);
+            }
         }
     }
 
     private void Complete(Call call, RedisResult reply)
     {
-        var error = reply.Length == 2 && (string?)reply[0] == "failed" ? RedisFailure.OfReply((string)reply[1]!) : null;
+        var hasFailed = reply.Length == 2 && (string?)reply[0] == "failed";
+        var error = hasFailed ? RedisFailure.OfReply((string)reply[1]!) : null;
         if (error is not null && (script.Repeatable || RedisFailure.Of(error) == RedisFailureKind.NotApplied))
         {
             // Alone, the call is retried during a failover, and otherwise fails with the usual exception.
             _ = SendAloneAsync(call);
             return;
         }
-        Interlocked.Decrement(ref _underWay);
+        Interlocked.Decrement(ref _pendingCalls);
         if (error is null)
         {
             call.Completion.SetResult(reply);
@@ -160,7 +168,8 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     {
         try
         {
-            call.Completion.SetResult(await CallAloneAsync(call.Deployment, call.Keys, call.Arguments).ConfigureAwait(false));
+            var reply = await CallAloneAsync(call.Deployment, call.Keys, call.Arguments).ConfigureAwait(false);
+            call.Completion.SetResult(reply);
         }
         catch (Exception e)
         {

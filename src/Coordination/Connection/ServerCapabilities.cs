@@ -18,25 +18,33 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? St
     /// <exception cref="RedisUnavailableException">The primary did not reply.</exception>
     public static async Task<ServerCapabilities> ReadAsync(RedisPrimary primary)
     {
-        var errors = await Task.WhenAll(ErrorOfAsync("ROLE"), ErrorOfAsync("WAIT", 0, 1), ErrorOfAsync("XADD")).ConfigureAwait(false);
-        return new(errors[0] is null, errors[1] is null, errors[2]);
+        var errors = await Task.WhenAll(
+            ErrorOfAsync(primary, "ROLE"),
+            ErrorOfAsync(primary, "WAIT", 0, 1),
+            ErrorOfAsync(primary, "XADD")).ConfigureAwait(false);
+        return new ServerCapabilities(HasRole: errors[0] is null, HasWait: errors[1] is null, StreamsError: errors[2]);
+    }
 
-        async Task<string?> ErrorOfAsync(string command, params object[] arguments)
+    private static async Task<string?> ErrorOfAsync(RedisPrimary primary, string command, params object[] arguments)
+    {
+        try
         {
-            try
-            {
-                await primary.RunAsync(database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster), repeatable: true)
-                    .AsReadAsync().ConfigureAwait(false);
-                return null;
-            }
-            catch (Exception e) when (e is RedisServerException or RedisCommandException)
-            {
-                // The "unknown command" error differs between vendors, so match the errors that prove that the command exists. A forbidden
-                // command counts as available, so that writes report the missing permission instead of silently becoming less durable.
-                return e is RedisServerException { Kind: RedisErrorKind.NoPermission }
-                    || e.Message.Contains("number of arguments", StringComparison.Ordinal)
-                    || e.Message.Contains("replica", StringComparison.Ordinal) ? null : e.Message;
-            }
+            await primary
+                .RunAsync(database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster), repeatable: true)
+                .AsReadAsync()
+                .ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception e) when (e is RedisServerException or RedisCommandException)
+        {
+            return ProvesThatCommandExists(e) ? null : e.Message;
         }
     }
+
+    // The "unknown command" error differs between vendors, so match the other errors. A forbidden command counts as available, so that
+    // writes report the missing permission instead of silently becoming less durable.
+    private static bool ProvesThatCommandExists(Exception error)
+        => error is RedisServerException { Kind: RedisErrorKind.NoPermission }
+            || error.Message.Contains("number of arguments", StringComparison.Ordinal)
+            || error.Message.Contains("replica", StringComparison.Ordinal);
 }

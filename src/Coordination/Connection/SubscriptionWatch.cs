@@ -15,7 +15,9 @@ internal sealed class SubscriptionWatch : IDisposable
 
     public SubscriptionWatch(IConnectionMultiplexer connection, Action onRestored, ILogger logger)
     {
-        (_connection, _onRestored, _logger) = (connection, onRestored, logger);
+        _connection = connection;
+        _onRestored = onRestored;
+        _logger = logger;
         connection.ConnectionRestored += OnRestored;
         connection.ConfigurationChanged += OnChanged;
     }

@@ -25,10 +25,19 @@ internal static class ValueLimit
         {
             longest = Math.Max(longest, argument.Length());
         }
-        if (longest > LowestMax && await ReadMaxAsync(primary, cancellationToken).ConfigureAwait(false) is var max && longest > max)
+        if (longest <= LowestMax)
         {
-            throw new RedisServerException(RedisErrorKind.UnknownError, CommandFlags.None,
-                $"The value was not sent: it has {longest} bytes, but the server accepts at most {max} (setting proto-max-bulk-len).");
+            return;
+        }
+
+        var max = await ReadMaxAsync(primary, cancellationToken).ConfigureAwait(false);
+        if (longest > max)
+        {
+            throw new RedisServerException(
+                RedisErrorKind.UnknownError,
+                CommandFlags.None,
+                $"The value was not sent: it has {longest} bytes, but the server accepts at most {max} "
+                + "(setting proto-max-bulk-len).");
         }
     }
 
@@ -37,8 +46,10 @@ internal static class ValueLimit
         await primary.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         try
         {
-            var setting = await primary.Database.ExecuteAsync("CONFIG", ["GET", "proto-max-bulk-len"], CommandFlags.DemandMaster)
-                .WaitAsync(s_timeout, cancellationToken).ConfigureAwait(false);
+            var setting = await primary.Database
+                .ExecuteAsync("CONFIG", ["GET", "proto-max-bulk-len"], CommandFlags.DemandMaster)
+                .WaitAsync(s_timeout, cancellationToken)
+                .ConfigureAwait(false);
             return setting.Length == 2 ? (long)setting[1] : DefaultMax;
         }
         catch (Exception e) when (e is RedisException or RedisCommandException or TimeoutException)

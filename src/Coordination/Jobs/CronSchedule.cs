@@ -25,15 +25,18 @@ internal sealed class CronSchedule
     public CronSchedule(string cron, string timeZone, string jobId)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(cron);
+
         var fields = cron.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
-        _isInterval = fields is [var macro] ? macro.ToUpperInvariant() is "@HOURLY" or "@EVERY_MINUTE" or "@EVERY_SECOND"
-            : fields.SkipLast(3).Any(field => field.AsSpan().ContainsAny("*?-/"));
-        // With a seed, Cronos would also move macros such as @daily to a random time.
-        _cron = fields.Length == 1 ? CronExpression.Parse(cron) : CronExpression.Parse(
-            cron, fields.Length == 6 ? CronFormat.IncludeSeconds : CronFormat.Standard,
-            BinaryPrimitives.ReadInt32LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(jobId))));
-        _zone = TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone) ? zone
-            : throw new ArgumentException($"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin.", nameof(timeZone));
+        _isInterval = IsInterval(fields);
+        _cron = Parse(cron, fields.Length, jobId);
+        if (!TimeZoneInfo.TryFindSystemTimeZoneById(timeZone, out var zone))
+        {
+            throw new ArgumentException(
+                $"This system has no time zone '{timeZone}'. Use an id such as Europe/Berlin.",
+                nameof(timeZone));
+        }
+
+        _zone = zone;
     }
 
     public DateTimeOffset InZone(DateTimeOffset time) => TimeZoneInfo.ConvertTime(time, _zone);
@@ -42,15 +45,16 @@ internal sealed class CronSchedule
     /// <remarks>A time that the clock skips occurs right after the change. A repeated time occurs twice only for an interval.</remarks>
     public DateTimeOffset? Next(DateTimeOffset after)
     {
-        var (now, offset, next) = (after.UtcDateTime, _zone.GetUtcOffset(after), (DateTime?)null);
-        for (var wall = _cron.GetNextOccurrence(now + offset); wall is { } time && next is null; wall = _cron.GetNextOccurrence(time))
+        var now = after.UtcDateTime;
+        var offset = _zone.GetUtcOffset(after);
+        var next = NextByWallClock(now, offset);
+        var repeated = NextAfterClockGoesBack(now, offset);
+        if (repeated < next)
         {
-            next = FirstInstantOf(time) is var first && first > now ? first : _isInterval ? time - offset : null;
+            next = repeated;
         }
-        // The clock is about to go back, so an earlier wall-clock time can come next.
-        var later = _zone.GetUtcOffset(now.AddDays(1));
-        var repeated = _isInterval && later < offset ? _cron.GetNextOccurrence(ChangeAfter(now) + later, inclusive: true) - later : null;
-        return (repeated < next ? repeated : next) is { } found ? InZone(found) : null;
+
+        return next is null ? null : InZone(next.Value);
     }
 
     /// <summary>Returns the last occurrence after one time and not after another; null if there is none.</summary>
@@ -62,21 +66,106 @@ internal sealed class CronSchedule
         {
             latest = next;
             var middle = next + ((until - next) / 2);
-            (after, until) = Next(middle) <= until ? (middle, until) : (next, middle);
+            if (Next(middle) <= until)
+            {
+                after = middle;
+            }
+            else
+            {
+                after = next;
+                until = middle;
+            }
         }
         return latest;
+    }
+
+    private static bool IsInterval(string[] fields)
+    {
+        if (fields.Length == 1)
+        {
+            return fields[0].ToUpperInvariant() is "@HOURLY" or "@EVERY_MINUTE" or "@EVERY_SECOND";
+        }
+
+        var timeFields = fields.SkipLast(3);
+        return timeFields.Any(field => field.AsSpan().ContainsAny("*?-/"));
+    }
+
+    private static CronExpression Parse(string cron, int fieldCount, string jobId)
+    {
+        if (fieldCount == 1)
+        {
+            // With a seed, Cronos would also move macros such as @daily to a random time.
+            return CronExpression.Parse(cron);
+        }
+
+        var format = fieldCount == 6 ? CronFormat.IncludeSeconds : CronFormat.Standard;
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(jobId));
+        var seed = BinaryPrimitives.ReadInt32LittleEndian(hash);
+        return CronExpression.Parse(cron, format, seed);
+    }
+
+    private DateTime? NextByWallClock(DateTime now, TimeSpan offset)
+    {
+        var candidate = _cron.GetNextOccurrence(now + offset);
+        while (candidate is { } wall)
+        {
+            var first = FirstInstantOf(wall);
+            if (first > now)
+            {
+                return first;
+            }
+
+            // The clock has gone back, and shows this time for the second time.
+            if (_isInterval)
+            {
+                return wall - offset;
+            }
+
+            candidate = _cron.GetNextOccurrence(wall);
+        }
+
+        return null;
+    }
+
+    /// <summary>If the clock is about to go back, returns the first occurrence of an interval after that change.</summary>
+    private DateTime? NextAfterClockGoesBack(DateTime now, TimeSpan offset)
+    {
+        var laterOffset = _zone.GetUtcOffset(now.AddDays(1));
+        if (!_isInterval || laterOffset >= offset)
+        {
+            return null;
+        }
+
+        var wallAfterChange = ChangeAfter(now) + laterOffset;
+        return _cron.GetNextOccurrence(wallAfterChange, inclusive: true) - laterOffset;
     }
 
     /// <summary>Returns the UTC time at which the clock first shows or passes a wall-clock time.</summary>
     private DateTime FirstInstantOf(DateTime wall)
     {
-        var (before, after) = (_zone.GetUtcOffset(wall.AddDays(-1)), _zone.GetUtcOffset(wall.AddDays(1)));
-        return _zone.GetUtcOffset(wall - before) == before ? wall - before
-            : _zone.GetUtcOffset(wall - after) == after ? wall - after : ChangeAfter(wall - after);
+        var offsetBefore = _zone.GetUtcOffset(wall.AddDays(-1));
+        if (_zone.GetUtcOffset(wall - offsetBefore) == offsetBefore)
+        {
+            return wall - offsetBefore;
+        }
+
+        var offsetAfter = _zone.GetUtcOffset(wall.AddDays(1));
+        if (_zone.GetUtcOffset(wall - offsetAfter) == offsetAfter)
+        {
+            return wall - offsetAfter;
+        }
+
+        // The clock skips this time.
+        return ChangeAfter(wall - offsetAfter);
     }
 
     /// <summary>Returns the next change of the offset, which the caller knows to be within a day. Offsets change at full minutes.</summary>
-    private DateTime ChangeAfter(DateTime utc) => Enumerable.Range(1, 24 * 60)
-        .Select(minutes => utc.AddTicks(-(utc.Ticks % TimeSpan.TicksPerMinute)).AddMinutes(minutes))
-        .First(time => _zone.GetUtcOffset(time) != _zone.GetUtcOffset(utc));
+    private DateTime ChangeAfter(DateTime utc)
+    {
+        var offset = _zone.GetUtcOffset(utc);
+        var fullMinute = utc.AddTicks(-(utc.Ticks % TimeSpan.TicksPerMinute));
+        return Enumerable.Range(1, 24 * 60)
+            .Select(minutes => fullMinute.AddMinutes(minutes))
+            .First(time => _zone.GetUtcOffset(time) != offset);
+    }
 }

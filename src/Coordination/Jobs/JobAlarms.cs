@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The current problems of jobs and leader services. Each one has a log entry and a metric, and degrades the health.</summary>
 internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
 {
-    private static readonly TimeSpan s_maxEnding = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_cancellationTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly UpDownCounter<long> s_count = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
         "redis.job.alarms", "{alarm}", "Current problems of recurring jobs and leader services, such as overdue or stuck runs.");
@@ -26,35 +26,45 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
     public async Task WatchAsync(Task work, string name, string subject, CancellationToken cancellation)
     {
         await work.WaitAsync(cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await work.WaitAsync(s_maxEnding, clock, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await work.WaitAsync(s_cancellationTimeout, clock, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
         using var alarm = Create(name, LogLevel.Error);
-        alarm.Set(work.IsCompleted ? null
-            : $"{subject} was cancelled but still runs, which blocks the next run. Check that the code observes its cancellation token.");
+        if (!work.IsCompleted)
+        {
+            alarm.Raise(
+                $"{subject} was cancelled but still runs, which blocks the next run. "
+                + "Check that the code observes its cancellation token.");
+        }
+
         await work.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>One possible problem. Disposing it clears it. Not safe for concurrent use.</summary>
     public sealed class Alarm(JobAlarms alarms, string name, LogLevel level) : IDisposable
     {
-        /// <summary>Raises the alarm, or clears it if the problem is null. Logs only when the problem begins.</summary>
-        public void Set(string? problem, Exception? exception = null)
+        /// <summary>Raises the alarm. If it is already raised, the log entry has the level Debug.</summary>
+        public void Raise(string problem, Exception? exception = null)
         {
-            var change = (problem is null ? 0 : 1) - (alarms._raised.ContainsKey(this) ? 1 : 0);
-            if (problem is null)
+            var isNew = !alarms._raised.ContainsKey(this);
+            alarms._raised[this] = problem;
+            alarms._logger.Log(isNew ? level : LogLevel.Debug, exception, "{Problem}", problem);
+            if (isNew)
             {
-                alarms._raised.TryRemove(this, out _);
-            }
-            else
-            {
-                alarms._raised[this] = problem;
-                alarms._logger.Log(change > 0 ? level : LogLevel.Debug, exception, "{Problem}", problem);
-            }
-            if (change != 0)
-            {
-                s_count.Add(change, new KeyValuePair<string, object?>("redis.job.name", name));
+                Count(1);
             }
         }
 
-        public void Dispose() => Set(null);
+        public void Clear()
+        {
+            if (alarms._raised.TryRemove(this, out _))
+            {
+                Count(-1);
+            }
+        }
+
+        public void Dispose() => Clear();
+
+        private void Count(int change) => s_count.Add(change, new KeyValuePair<string, object?>("redis.job.name", name));
     }
 }

@@ -4,7 +4,8 @@ namespace AspireRedis.Coordination;
 internal sealed record JobDefinition(string Name, Type Class, string? Cron, RecurringJobOptions Options)
 {
     /// <summary>Gets the definition as other instances see it.</summary>
-    public RecurringJobDeclaration Declaration { get; } = new($"{Class}, {Class.Assembly.GetName().Name}", Cron, Options.TimeZone.Id);
+    public RecurringJobDeclaration Declaration { get; }
+        = new($"{Class}, {Class.Assembly.GetName().Name}", Cron, Options.TimeZone.Id);
 }
 
 /// <summary>The record of the definition that is in force for a job name.</summary>

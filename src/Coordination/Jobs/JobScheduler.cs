@@ -25,76 +25,169 @@ internal sealed class JobScheduler(
     public async Task RunAsync(CancellationToken stopping, CancellationToken outOfTime)
     {
         using var abort = CancellationTokenSource.CreateLinkedTokenSource(outOfTime);
-        using JobAlarms.Alarm unreadable = alarms.Create(job.Name, LogLevel.Warning), overdue = alarms.Create(job.Name, LogLevel.Warning),
-            conflict = alarms.Create(job.Name, LogLevel.Error);
+        using var unreadable = alarms.Create(job.Name, LogLevel.Warning);
+        using var overdue = alarms.Create(job.Name, LogLevel.Warning);
+        using var conflict = alarms.Create(job.Name, LogLevel.Error);
+
         while (!stopping.IsCancellationRequested)
         {
-            var wake = _wake = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            var sleep = RecurringJobState.CheckInterval;
+            var wake = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            _wake = wake;
+
+            var delay = RecurringJobState.CheckInterval;
             try
             {
-                await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-                var now = await jobClock.NowAsync(stopping).ConfigureAwait(false);
-                if (await DeclareAsync(now, conflict, stopping).ConfigureAwait(false))
-                {
-                    // Reads more than this instance can start, because the other instances compete for the same jobs.
-                    var due = await store.FirstAsync(job.Name, JobStore.Due, job.Options.MaxConcurrency * 10, stopping)
-                        .ConfigureAwait(false);
-                    Start([.. due.Where(entry => entry.At <= now).Select(entry => entry.Id)], stopping, abort.Token);
-                    var late = await store.FirstAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
-                    overdue.Set(string.Join(", ", late.Where(entry => entry.At <= now).Select(entry => entry.Id)) is { Length: > 0 } ids
-                        ? "These jobs are overdue, keep being interrupted, or have not succeeded since an occurrence was skipped or given "
-                            + $"up: {ids}." : null);
-                    sleep = due.Concat(late).Select(entry => entry.At > now ? entry.At - now : RecurringJobState.CheckInterval)
-                        .Append(store.IdleInterval).Min();
-                }
-                unreadable.Set(null);
+                delay = await PollAsync(overdue, conflict, stopping, abort.Token).ConfigureAwait(false);
+                unreadable.Clear();
+            }
+            catch (Exception) when (stopping.IsCancellationRequested)
+            {
+                unreadable.Clear();
             }
             catch (Exception e)
             {
-                unreadable.Set(stopping.IsCancellationRequested ? null : $"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
+                unreadable.Raise($"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
             }
+
             Task woken = Task.WhenAny([wake.Task, .. _runs.Values]);
-            await woken.WaitAsync(sleep, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await woken.WaitAsync(delay, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
             // Completes the combined task, which a long run would otherwise keep in memory.
             Wake();
-            _runs.Where(run => run.Value.IsCompleted).ToList().ForEach(run => _runs.Remove(run.Key));
+            RemoveCompletedRuns();
         }
-        Task runs = Task.WhenAll(_runs.Values);
-        await runs.WaitAsync(job.Options.ShutdownTimeout, clock, CancellationToken.None)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await abort.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await runs.ConfigureAwait(false);
+
+        await DrainAsync(abort).ConfigureAwait(false);
+    }
+
+    private static string[] IdsUpTo(DateTimeOffset now, ScheduledJob[] jobs)
+        => [.. jobs.Where(entry => entry.At <= now).Select(entry => entry.Id)];
+
+    private static void UpdateOverdueAlarm(JobAlarms.Alarm alarm, string[] ids)
+    {
+        if (ids.Length == 0)
+        {
+            alarm.Clear();
+            return;
+        }
+
+        alarm.Raise(
+            "These jobs are overdue, keep being interrupted, or have not succeeded since an occurrence was skipped or "
+            + $"given up: {string.Join(", ", ids)}.");
+    }
+
+    /// <summary>Starts the jobs that are due, and returns the time until the next poll.</summary>
+    private async Task<TimeSpan> PollAsync(
+        JobAlarms.Alarm overdue,
+        JobAlarms.Alarm conflict,
+        CancellationToken stopping,
+        CancellationToken abort)
+    {
+        await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
+        var now = await jobClock.NowAsync(stopping).ConfigureAwait(false);
+        if (!await DeclareAsync(now, conflict, stopping).ConfigureAwait(false))
+        {
+            return RecurringJobState.CheckInterval;
+        }
+
+        // Reads more than this instance can start, because the other instances compete for the same jobs.
+        var count = job.Options.MaxConcurrency * 10;
+        var due = await store.FirstAsync(job.Name, JobStore.Due, count, stopping).ConfigureAwait(false);
+        Start(IdsUpTo(now, due), stopping, abort);
+
+        var late = await store.FirstAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
+        UpdateOverdueAlarm(overdue, IdsUpTo(now, late));
+
+        return due.Concat(late)
+            .Select(entry => entry.At > now ? entry.At - now : RecurringJobState.CheckInterval)
+            .Append(store.IdleInterval)
+            .Min();
     }
 
     /// <summary>Returns false if another class uses the name of the job. This instance then leaves the job to that class.</summary>
     private async Task<bool> DeclareAsync(DateTimeOffset now, JobAlarms.Alarm conflict, CancellationToken stopping)
     {
-        var other = await store.DeclareAsync(job, _isStarting, now, stopping).ConfigureAwait(false);
-        var problem = other is null || other == job.Declaration.Class ? null
-            : $"The classes '{other}' and '{job.Declaration.Class}' both use the job name {job.Name}, and only the one that started last "
-                + "runs. Use two names, unless a deployment is renaming the class.";
-        if (_isStarting && problem is not null)
+        var storedClass = await store.DeclareAsync(job, _isStarting, now, stopping).ConfigureAwait(false);
+        var problem = DescribeConflict(storedClass);
+        if (_isStarting)
         {
-            logger.LogWarning("{Problem}", problem);
-            problem = null;
+            // An instance that starts takes over the name, so a conflict does not stop it.
+            LogStartWarnings(problem, now);
+            _isStarting = false;
+            return true;
         }
-        if (_isStarting && job.Cron is not null && new CronSchedule(job.Cron, job.Declaration.TimeZone, job.Name).Next(now) is null)
+
+        if (problem is not null)
+        {
+            conflict.Raise(problem);
+            return false;
+        }
+
+        conflict.Clear();
+        return true;
+    }
+
+    private string? DescribeConflict(string? storedClass)
+    {
+        if (storedClass is null || storedClass == job.Declaration.Class)
+        {
+            return null;
+        }
+
+        return $"The classes '{storedClass}' and '{job.Declaration.Class}' both use the job name {job.Name}, and only "
+            + "the one that started last runs. Use two names, unless a deployment is renaming the class.";
+    }
+
+    private void LogStartWarnings(string? conflict, DateTimeOffset now)
+    {
+        if (conflict is not null)
+        {
+            logger.LogWarning("{Problem}", conflict);
+        }
+
+        if (job.Cron is null)
+        {
+            return;
+        }
+
+        var schedule = new CronSchedule(job.Cron, job.Declaration.TimeZone, job.Name);
+        if (schedule.Next(now) is null)
         {
             logger.LogWarning("The job {Job} has no further occurrence. It runs only on request.", job.Name);
         }
-        _isStarting = false;
-        conflict.Set(problem);
-        return problem is null;
     }
 
     private void Start(string[] due, CancellationToken stopping, CancellationToken abort)
     {
         // Otherwise, all instances would compete for the same first jobs.
         Random.Shared.Shuffle(due);
-        foreach (var id in due.Where(id => _runs.Count < job.Options.MaxConcurrency && !_runs.ContainsKey(id)))
+        foreach (var id in due)
         {
-            _runs[id] = runner.RunAsync(job, id, stopping, abort);
+            if (_runs.Count < job.Options.MaxConcurrency && !_runs.ContainsKey(id))
+            {
+                _runs[id] = runner.RunAsync(job, id, stopping, abort);
+            }
         }
+    }
+
+    private void RemoveCompletedRuns()
+    {
+        foreach (var (id, run) in _runs)
+        {
+            if (run.IsCompleted)
+            {
+                _runs.Remove(id);
+            }
+        }
+    }
+
+    /// <summary>Waits for the current runs, and interrupts them after the shutdown timeout.</summary>
+    private async Task DrainAsync(CancellationTokenSource abort)
+    {
+        var runs = Task.WhenAll(_runs.Values);
+        await runs.WaitAsync(job.Options.ShutdownTimeout, clock, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await abort.CancelAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await runs.ConfigureAwait(false);
     }
 }

@@ -8,7 +8,7 @@ internal sealed class JobService(IEnumerable<JobScheduler> schedulers, TimeProvi
     : IHostedLifecycleService, IDisposable
 {
     // The time that interrupted jobs get to end and to record their outcome, after the host's own timeout.
-    private static readonly TimeSpan s_lastWait = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_interruptTimeout = TimeSpan.FromSeconds(5);
 
     // Never disposed, because a stuck job may outlive the host.
     private readonly CancellationTokenSource _stopping = new();
@@ -20,8 +20,7 @@ internal sealed class JobService(IEnumerable<JobScheduler> schedulers, TimeProvi
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
-        _running = Task.WhenAll(Schedulers.Values.Select(
-            scheduler => Background.Run(() => scheduler.RunAsync(_stopping.Token, _outOfTime.Token))));
+        _running = Task.WhenAll(Schedulers.Values.Select(RunInBackgroundAsync));
         return Task.CompletedTask;
     }
 
@@ -33,7 +32,7 @@ internal sealed class JobService(IEnumerable<JobScheduler> schedulers, TimeProvi
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _running.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Dispose();
-        await _running.WaitAsync(s_lastWait, clock, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running.WaitAsync(s_interruptTimeout, clock, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     public Task StartingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
@@ -42,5 +41,12 @@ internal sealed class JobService(IEnumerable<JobScheduler> schedulers, TimeProvi
 
     public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    public void Dispose() => _ = Task.WhenAll(_stopping.CancelAsync(), _outOfTime.CancelAsync());
+    public void Dispose()
+    {
+        _ = _stopping.CancelAsync();
+        _ = _outOfTime.CancelAsync();
+    }
+
+    private Task RunInBackgroundAsync(JobScheduler scheduler)
+        => Background.Run(() => scheduler.RunAsync(_stopping.Token, _outOfTime.Token));
 }

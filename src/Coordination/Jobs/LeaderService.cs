@@ -25,8 +25,8 @@ internal sealed class LeaderService(
     RegionRole region, ILeaseProvider leases, JobAlarms alarms, TimeProvider clock, ILogger<LeaderService> logger)
     : BackgroundService
 {
-    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_recovery = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_restartDelay = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_recoveryPeriod = TimeSpan.FromSeconds(10);
 
     private readonly LeaseOptions _options = options with { AutoRenew = true, WaitTimeout = TimeSpan.FromHours(1) };
 
@@ -38,14 +38,14 @@ internal sealed class LeaderService(
         {
             try
             {
-                var turn = TakeTurnAsync(stoppingToken);
-                await turn.WaitAsync(s_recovery, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!turn.IsCompleted)
+                var leading = LeadAsync(stoppingToken);
+                await leading.WaitAsync(s_recoveryPeriod, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (!leading.IsCompleted)
                 {
                     // The service keeps running, on this instance or on another one.
-                    failing.Set(null);
+                    failing.Clear();
                 }
-                await turn.ConfigureAwait(false);
+                await leading.ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
             {
@@ -53,24 +53,29 @@ internal sealed class LeaderService(
             }
             catch (Exception e)
             {
-                failing.Set($"The service of the lease {name} has failed: {e.Message}");
+                failing.Raise($"The service of the lease {name} has failed: {e.Message}");
                 logger.LogError(
-                    e, "The service of the lease {Lease} failed, or Redis is unavailable. An instance starts the service again soon.", name);
-                await Task.Delay(s_pause, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    e,
+                    "The service of the lease {Lease} failed, or Redis is unavailable. An instance starts the service again soon.",
+                    name);
+                await Task.Delay(s_restartDelay, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
 
     /// <summary>Waits for the lease, and runs the service while this instance holds it.</summary>
-    private async Task TakeTurnAsync(CancellationToken stopping)
+    private async Task LeadAsync(CancellationToken stopping)
     {
         await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
-        if (await leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false) is { } lease)
+        var lease = await leases.TryAcquireAsync(name, _options, stopping).ConfigureAwait(false);
+        if (lease is null)
         {
-            await using var leaseScope = lease.ConfigureAwait(false);
-            logger.LogInformation("This instance has the lease {Lease} and starts its service.", name);
-            await RunAsync(lease, stopping).ConfigureAwait(false);
+            return;
         }
+
+        await using var leaseScope = lease.ConfigureAwait(false);
+        logger.LogInformation("This instance has the lease {Lease} and starts its service.", name);
+        await RunAsync(lease, stopping).ConfigureAwait(false);
     }
 
     private async Task RunAsync(ILease lease, CancellationToken stopping)
@@ -93,10 +98,21 @@ internal sealed class LeaderService(
         }
         finally
         {
-            // Some services end their work only in StopAsync, so it must be called before the wait for ExecuteAsync.
-            var end = Task.WhenAll(Background.Run(() => service.StopAsync(CancellationToken.None)), service.ExecuteTask!);
-            await alarms.WatchAsync(end, name, $"The service of the lease {name}", new(canceled: true)).ConfigureAwait(false);
-            await (end.IsFaulted ? end : Task.CompletedTask).ConfigureAwait(false);
+            await StopServiceAsync(service).ConfigureAwait(false);
+        }
+    }
+
+    private async Task StopServiceAsync(BackgroundService service)
+    {
+        // Some services end their work only in StopAsync, so it must be called before the wait for ExecuteAsync.
+        var stop = Background.Run(() => service.StopAsync(CancellationToken.None));
+        var end = Task.WhenAll(stop, service.ExecuteTask!);
+
+        var cancelled = new CancellationToken(canceled: true);
+        await alarms.WatchAsync(end, name, $"The service of the lease {name}", cancelled).ConfigureAwait(false);
+        if (end.IsFaulted)
+        {
+            await end.ConfigureAwait(false);
         }
     }
 }

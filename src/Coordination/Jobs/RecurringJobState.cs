@@ -57,23 +57,49 @@ internal sealed class RecurringJobState
 
     /// <summary>Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.</summary>
     /// <remarks><see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.</remarks>
-    public DateTimeOffset? DueAt(DateTimeOffset now) => Open is null ? RequestedAt ?? NextRun() : Open.RetryAt ?? now + CheckInterval;
+    public DateTimeOffset? DueAt(DateTimeOffset now)
+    {
+        if (Open is null)
+        {
+            return RequestedAt ?? NextRun();
+        }
+
+        return Open.RetryAt ?? now + CheckInterval;
+    }
 
     /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
     public DateTimeOffset? AlarmAt(RecurringJobOptions options)
-        => (HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions ? DateTimeOffset.UnixEpoch
-            : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.OverdueAfter;
+    {
+        if ((HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions)
+        {
+            return DateTimeOffset.UnixEpoch;
+        }
 
-    public RecurringJobStatus ToStatus() => new(Name, Argument, Cron, TimeZone, IsPaused, NextRun(),
-        Open is { Token: not 0 } ? [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History] : History);
+        DateTimeOffset?[] dueTimes = [NextRun(), RequestedAt, Open?.RetryAt];
+        return dueTimes.Min() + options.OverdueAfter;
+    }
+
+    public RecurringJobStatus ToStatus()
+    {
+        var runs = History;
+        if (Open is { Token: not 0 })
+        {
+            runs = [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History];
+        }
+
+        return new RecurringJobStatus(Name, Argument, Cron, TimeZone, IsPaused, NextRun(), runs);
+    }
 
     public void Reschedule(string cron, string timeZone, DateTimeOffset now)
     {
-        if (cron != Cron || timeZone != TimeZone)
+        if (cron == Cron && timeZone == TimeZone)
         {
-            SkipUntil(now, now, "the schedule was changed");
-            (Cron, TimeZone) = (cron, timeZone);
+            return;
         }
+
+        SkipUntil(now, now, "the schedule was changed");
+        Cron = cron;
+        TimeZone = timeZone;
     }
 
     /// <summary>Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.</summary>
@@ -86,7 +112,8 @@ internal sealed class RecurringJobState
         if (Open is { Token: not 0 } abandoned && abandoned.Token != token)
         {
             // After an outage of Redis, the former holder may still be alive. It gets some time to record its outcome.
-            if (now < (abandoned.RetryAt ??= now + options.RetryDelay))
+            abandoned.RetryAt ??= now + options.RetryDelay;
+            if (now < abandoned.RetryAt)
             {
                 return false;
             }
@@ -98,11 +125,20 @@ internal sealed class RecurringJobState
         }
         SkipLateRetry(options, now);
         Open ??= TakeNext(options, now);
-        if (Open is null || now < Open.RetryAt + (Open.FailedOn == instance ? s_headStart : TimeSpan.Zero))
+        if (Open is null)
         {
             return false;
         }
-        (Open.Token, Open.StartedAt, Open.RetryAt) = (token, now, null);
+
+        var headStart = Open.FailedOn == instance ? s_headStart : TimeSpan.Zero;
+        if (now < Open.RetryAt + headStart)
+        {
+            return false;
+        }
+
+        Open.Token = token;
+        Open.StartedAt = now;
+        Open.RetryAt = null;
         Open.FirstToken ??= token;
         return true;
     }
@@ -114,15 +150,25 @@ internal sealed class RecurringJobState
         {
             return;
         }
-        open.Failures += result.Outcome == RecurringJobOutcome.Failed ? 1 : 0;
-        open.Interruptions += result.Outcome == RecurringJobOutcome.Interrupted ? 1 : 0;
-        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= (open.IsRequested ? 1 : options.MaxAttempts);
-        var outcome = result.Outcome == RecurringJobOutcome.Succeeded ? result.Outcome
-            : open.IsCancelled ? RecurringJobOutcome.Cancelled
-            : isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
+
+        if (result.Outcome == RecurringJobOutcome.Failed)
+        {
+            open.Failures++;
+        }
+        else if (result.Outcome == RecurringJobOutcome.Interrupted)
+        {
+            open.Interruptions++;
+        }
+
+        var outcome = OutcomeOf(open, result, options);
         Add(new(open.Occurrence, open.StartedAt, outcome, result.Duration, result.Error));
-        (open.Token, open.RetryAt, open.FailedOn) = (0, now + options.RetryDelay, result.Instance);
-        Open = outcome is RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted ? open : null;
+        open.Token = 0;
+        open.RetryAt = now + options.RetryDelay;
+        open.FailedOn = result.Instance;
+        if (outcome is not (RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted))
+        {
+            Open = null;
+        }
     }
 
     public void Cancel(DateTimeOffset now)
@@ -145,11 +191,29 @@ internal sealed class RecurringJobState
             return;
         }
 
-        if (now - open.RetryAt > options.OverdueAfter + (open.FailedOn is null ? TimeSpan.Zero : s_headStart))
+        var headStart = open.FailedOn is null ? TimeSpan.Zero : s_headStart;
+        if (now - open.RetryAt > options.OverdueAfter + headStart)
         {
             Add(new(open.Occurrence, now, RecurringJobOutcome.Skipped, Error: "The next attempt did not start in time."));
             Open = null;
         }
+    }
+
+    private static RecurringJobOutcome OutcomeOf(OpenOccurrence open, AttemptResult result, RecurringJobOptions options)
+    {
+        if (result.Outcome == RecurringJobOutcome.Succeeded)
+        {
+            return result.Outcome;
+        }
+
+        if (open.IsCancelled)
+        {
+            return RecurringJobOutcome.Cancelled;
+        }
+
+        var maxAttempts = open.IsRequested ? 1 : options.MaxAttempts;
+        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= maxAttempts;
+        return isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
     }
 
     private OpenOccurrence? TakeNext(RecurringJobOptions options, DateTimeOffset now)
@@ -163,9 +227,16 @@ internal sealed class RecurringJobState
         {
             return null;
         }
-        var occurrence = options.Missed == MissedOccurrences.RunAll ? next : Schedule().Latest(HandledUntil, now) ?? next;
+
+        var occurrence = next;
+        if (options.Missed != MissedOccurrences.RunAll)
+        {
+            occurrence = Schedule().Latest(HandledUntil, now) ?? next;
+        }
+
         var isTooLate = options.Missed == MissedOccurrences.Skip && now - occurrence > options.OverdueAfter;
-        SkipUntil(isTooLate ? occurrence : occurrence.AddSeconds(-1), now, "they did not start in time");
+        var skippedUntil = isTooLate ? occurrence : occurrence.AddSeconds(-1);
+        SkipUntil(skippedUntil, now, "they did not start in time");
         HandledUntil = occurrence;
         return isTooLate ? null : new() { Occurrence = occurrence };
     }
@@ -175,16 +246,28 @@ internal sealed class RecurringJobState
         var schedule = Schedule();
         if (schedule.Latest(HandledUntil, until) is { } last)
         {
-            Add(new(schedule.Next(HandledUntil)!.Value, now, RecurringJobOutcome.Skipped,
-                Error: $"The occurrences up to {last:O} were skipped, because {reason}."));
+            var first = schedule.Next(HandledUntil)!.Value;
+            var error = $"The occurrences up to {last:O} were skipped, because {reason}.";
+            Add(new(first, now, RecurringJobOutcome.Skipped, Error: error));
         }
-        HandledUntil = until > HandledUntil ? until : HandledUntil;
+
+        if (until > HandledUntil)
+        {
+            HandledUntil = until;
+        }
     }
 
     private void Add(RecurringJobRun run)
     {
-        HasDropped = run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp
-            || (HasDropped && run.Outcome != RecurringJobOutcome.Succeeded);
+        if (run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp)
+        {
+            HasDropped = true;
+        }
+        else if (run.Outcome == RecurringJobOutcome.Succeeded)
+        {
+            HasDropped = false;
+        }
+
         History = [run, .. History.Take(MaxHistory - 1)];
         Added.Add(run);
     }

@@ -10,29 +10,60 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         string name, string argument, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(argument);
-        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false)
-            ?? throw new ArgumentException($"This service has no job '{name}'. Add it with AddRecurringJob first.", nameof(name));
+
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            throw new ArgumentException(
+                $"This service has no job '{name}'. Add it with AddRecurringJob first.",
+                nameof(name));
+        }
+
+        // The constructor validates the expression and the time zone.
         var zone = (timeZone ?? job.Options.TimeZone).Id;
         _ = new CronSchedule(cron, zone, name);
+
         await store.SetAsync(job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
         service.Schedulers.GetValueOrDefault(name)?.Wake();
     }
 
     public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
-        => ChangeAsync(name, argument ?? throw new ArgumentNullException(nameof(argument)), null, cancellationToken);
+    {
+        ArgumentNullException.ThrowIfNull(argument);
+        return ChangeAsync(name, argument, change: null, cancellationToken);
+    }
 
     public async Task<RecurringJobStatus?> GetAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
-        => await FindAsync(name, argument, cancellationToken).ConfigureAwait(false) is null ? null
-            : (await store.GetAsync(RecurringJobState.IdOf(name, argument), cancellationToken).ConfigureAwait(false))?.ToStatus();
+    {
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return null;
+        }
+
+        var id = RecurringJobState.IdOf(name, argument);
+        var state = await store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        return state?.ToStatus();
+    }
 
     public async Task<IReadOnlyList<RecurringJobStatus>> ListAsync(CancellationToken cancellationToken = default)
-        => [.. (await Task.WhenAll(store.Jobs.Select(job => GetAsync(job.Name, null, cancellationToken))).ConfigureAwait(false))
-            .OfType<RecurringJobStatus>()];
+    {
+        var reads = store.Jobs.Select(job => GetAsync(job.Name, argument: null, cancellationToken));
+        var statuses = await Task.WhenAll(reads).ConfigureAwait(false);
+        return [.. statuses.OfType<RecurringJobStatus>()];
+    }
 
     public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
         string name, string? cursor = null, CancellationToken cancellationToken = default)
-        => await FindAsync(name, null, cancellationToken).ConfigureAwait(false) is not null
-            ? await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false) : null;
+    {
+        var job = await FindAsync(name, argument: null, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return null;
+        }
+
+        return await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false);
+    }
 
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, now) => state.RequestedAt ??= now, cancellationToken);
@@ -50,8 +81,13 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change, CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return false;
+        }
+
         var id = RecurringJobState.IdOf(name, argument);
-        var exists = job is not null && await store.ChangeAsync(job, id, change, null, cancellationToken).ConfigureAwait(false);
+        var exists = await store.ChangeAsync(job, id, change, cancellationToken).ConfigureAwait(false);
         service.Schedulers.GetValueOrDefault(name)?.Wake();
         return exists;
     }

@@ -14,7 +14,7 @@ internal sealed class InstanceReporter(
     public const string Key = "redis:instances";
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_maxSilence = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(20);
     private static readonly RedisScript s_report = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
@@ -25,17 +25,25 @@ internal sealed class InstanceReporter(
     /// <summary>Gets the reason why the last report was not stored; null if it was stored.</summary>
     public string? Failure => _failure;
 
-    public InstanceReport Describe() => new(
-        $"{_instance:N}{_service}", _service, $"{Environment.MachineName}-{Environment.ProcessId}", IsRunning: true,
-        [.. events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions))], consumers.Registrations,
-        [.. jobs.Jobs.Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory))], _failedChecks);
+    public InstanceReport Describe()
+    {
+        var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
+        var jobReports = jobs.Jobs.Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
+        return new InstanceReport(
+            Id: $"{_instance:N}{_service}",
+            Service: _service,
+            Process: $"{Environment.MachineName}-{Environment.ProcessId}",
+            IsRunning: true,
+            Streams: [.. streamReports],
+            Groups: consumers.Registrations,
+            Jobs: [.. jobReports],
+            FailedChecks: _failedChecks);
+    }
 
     /// <summary>Runs the health checks, and stores the report.</summary>
     public async Task ReportAsync(CancellationToken cancellationToken)
     {
-        _failedChecks = probe is null
-            ? [.. consumers.Failures.Concat(alarms.Problems).Select(problem => new FailedCheck("background work", problem))]
-            : await probe(cancellationToken).ConfigureAwait(false);
+        _failedChecks = await RunChecksAsync(cancellationToken).ConfigureAwait(false);
         await StoreAsync(Describe(), cancellationToken).ConfigureAwait(false);
         _failure = null;
     }
@@ -43,11 +51,14 @@ internal sealed class InstanceReporter(
     public async Task<List<InstanceReport>> ReadAllAsync(CancellationToken cancellationToken)
     {
         var values = await deployment.RunAsync(
-            Key, database => database.HashValuesAsync(Key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-            .ConfigureAwait(false);
+            Key,
+            database => database.HashValuesAsync(Key, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
         var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
+
         // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses writes.
-        var oldest = reports.Max(report => report.At) - s_maxSilence;
+        var oldest = reports.Max(report => report.At) - s_maxReportAge;
         return reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
     }
 
@@ -55,19 +66,30 @@ internal sealed class InstanceReporter(
     public async Task<long> ForgetAsync(string service, CancellationToken cancellationToken)
     {
         var reports = await ReadAllAsync(cancellationToken).ConfigureAwait(false);
-        RedisValue[] ids = [.. reports.Where(report => report.Service == service && !report.IsRunning).Select(report => report.Id)];
-        return await deployment.RunAsync(Key, database => database.HashDeleteAsync(Key, ids), repeatable: true, cancellationToken)
-            .ConfigureAwait(false);
+        var stopped = reports.Where(report => report.Service == service && !report.IsRunning);
+        RedisValue[] ids = [.. stopped.Select(report => report.Id)];
+        return await deployment.RunAsync(
+            Key,
+            database => database.HashDeleteAsync(Key, ids),
+            repeatable: true,
+            cancellationToken).ConfigureAwait(false);
     }
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A health check that ran before the connection is open would report an outage.
         await deployment.WaitUntilStartedAsync(stoppingToken).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await Loop.EveryAsync(s_interval, clock, () => ReportAsync(stoppingToken), e => _failure = e.Message, stoppingToken, startNow: true)
-            .ConfigureAwait(false);
+        await Loop.EveryAsync(
+            s_interval,
+            clock,
+            () => ReportAsync(stoppingToken),
+            e => _failure = e.Message,
+            stoppingToken,
+            startNow: true).ConfigureAwait(false);
+
         using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(1));
-        await StoreAsync(Describe() with { IsRunning = false }, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var lastReport = Describe() with { IsRunning = false };
+        await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Returns null for a report that this version cannot read, so that it does not hide the others.</summary>
@@ -77,12 +99,24 @@ internal sealed class InstanceReporter(
         {
             var parts = value.ToString().Split(' ', 2);
             var at = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(parts[0], CultureInfo.InvariantCulture));
-            return JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport) is { } report ? report with { At = at } : null;
+            var report = JsonSerializer.Deserialize(parts[^1], ReportJson.Default.InstanceReport);
+            return report is null ? null : report with { At = at };
         }
         catch (Exception e) when (e is JsonException or FormatException or OverflowException or ArgumentException)
         {
             return null;
         }
+    }
+
+    private async Task<IReadOnlyList<FailedCheck>> RunChecksAsync(CancellationToken cancellationToken)
+    {
+        if (probe is not null)
+        {
+            return await probe(cancellationToken).ConfigureAwait(false);
+        }
+
+        var problems = consumers.Failures.Concat(alarms.Problems);
+        return [.. problems.Select(problem => new FailedCheck("background work", problem))];
     }
 
     private async Task StoreAsync(InstanceReport report, CancellationToken cancellationToken)
@@ -92,7 +126,7 @@ internal sealed class InstanceReporter(
             return;
         }
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
-        await deployment.EvaluateAsync(s_report, [Key], [report.Id, json, (long)s_maxSilence.TotalMilliseconds], cancellationToken)
-            .ConfigureAwait(false);
+        RedisValue[] arguments = [report.Id, json, (long)s_maxReportAge.TotalMilliseconds];
+        await deployment.EvaluateAsync(s_report, [Key], arguments, cancellationToken).ConfigureAwait(false);
     }
 }

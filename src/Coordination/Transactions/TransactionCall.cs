@@ -71,6 +71,11 @@ internal sealed class TransactionCall<T>(RedisStore store, Func<Transaction, Tas
         {
             throw new TransactionRejectedException(e);
         }
+        catch (CoordinationException e) when (e.Outcome != WriteOutcome.NotApplied && _result is not null)
+        {
+            options.OnPossiblyApplied?.Invoke(_result);
+            throw;
+        }
     }
 
     private CoordinationException TimedOut()

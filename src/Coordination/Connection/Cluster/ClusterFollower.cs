@@ -26,17 +26,17 @@ internal sealed class ClusterFollower : IAsyncDisposable
     // Many commands can fail at the same time, and each failure requests a refresh of all nodes.
     private static readonly TimeSpan s_minRefreshInterval = TimeSpan.FromMilliseconds(10);
     // The time to wait for more reports. The first one may come from a node that was cut off from the others and has outdated data.
-    private static readonly TimeSpan s_others = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_forgotten = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_firstReportsTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_staleTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ConfigurationOptions _options;
     private readonly ILogger<ClusterFollower> _logger;
-    private readonly ForcedFailover? _forced;
+    private readonly ForcedFailover? _forcedFailover;
     private readonly HashSet<EndPoint> _seeds;
     private readonly Lock _lock = new();
-    private readonly long _began;
-    private readonly Dictionary<EndPoint, ClusterNodeMonitor> _watches = [];
-    private readonly Dictionary<EndPoint, long> _namedAt = [];
+    private readonly long _startedAt;
+    private readonly Dictionary<EndPoint, ClusterNodeMonitor> _monitors = [];
+    private readonly Dictionary<EndPoint, long> _lastListedAt = [];
     private readonly Dictionary<string, EndPoint> _addresses = new(StringComparer.Ordinal);
     // Maps the ID of each replica to its primary, and to whether the replica is considered down.
     private readonly Dictionary<string, (string PrimaryId, bool IsFailed)> _following = new(StringComparer.Ordinal);
@@ -44,14 +44,14 @@ internal sealed class ClusterFollower : IAsyncDisposable
     private readonly SlotClaims _claims;
     // Maps the ID of each primary and replica to its shard.
     private readonly Dictionary<string, ClusterShard> _shardOfNode = new(StringComparer.Ordinal);
-    private readonly List<ClusterShard> _found = [];
+    private readonly List<ClusterShard> _allShards = [];
     private readonly TaskCompletionSource _topologyReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private ClusterShard?[] _shardOfSlot = new ClusterShard?[KeySlot.Count];
     private IReadOnlyList<ClusterShard> _shards = [];
     private TaskCompletionSource _refreshRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TaskCompletionSource _slotMapChanged = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long _refreshRequestedAt;
-    private bool _isDue = true;
+    private bool _isSlotMapStale = true;
     private bool _isStopped;
     private volatile string? _refusal;
     private volatile string? _unavailableReason;
@@ -62,16 +62,19 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <param name="forcesFailover">true to use <see cref="ForcedFailover"/>.</param>
     public ClusterFollower(ConfigurationOptions options, ILogger<ClusterFollower> logger, bool forcesFailover, TimeProvider clock)
     {
-        (Clock, _began, _claims, Replicas) = (clock, clock.GetTimestamp(), new(clock), new(clock));
+        Clock = clock;
+        Replicas = new ClusterReplicas(clock);
+        _startedAt = clock.GetTimestamp();
+        _claims = new SlotClaims(clock);
         _options = options;
         _logger = logger;
-        _forced = forcesFailover ? new ForcedFailover(this, logger) : null;
+        _forcedFailover = forcesFailover ? new ForcedFailover(this, logger) : null;
         _seeds = [.. options.EndPoints];
         lock (_lock)
         {
             foreach (var seed in _seeds)
             {
-                _watches.Add(seed, new ClusterNodeMonitor(this, seed, options));
+                _monitors.Add(seed, new ClusterNodeMonitor(this, seed, options));
             }
         }
     }
@@ -92,7 +95,10 @@ internal sealed class ClusterFollower : IAsyncDisposable
         {
             lock (_lock)
             {
-                return [.. _watches.Values.Where(w => w.IsAlive).SelectMany(w => w.MovingSlots).Distinct().Order()];
+                var slots = _monitors.Values
+                    .Where(monitor => monitor.IsAlive)
+                    .SelectMany(monitor => monitor.MovingSlots);
+                return [.. slots.Distinct().Order()];
             }
         }
     }
@@ -124,8 +130,14 @@ internal sealed class ClusterFollower : IAsyncDisposable
 
     /// <summary>Gets the time to wait before a node is polled again.</summary>
     internal TimeSpan PollInterval
-        => Volatile.Read(ref _refreshRequestedAt) is > 0 and var at && Clock.GetElapsedTime(at) < s_fastPollPeriod
-            ? s_fastPollInterval : s_pollInterval;
+    {
+        get
+        {
+            var requestedAt = Volatile.Read(ref _refreshRequestedAt);
+            var isRecent = requestedAt > 0 && Clock.GetElapsedTime(requestedAt) < s_fastPollPeriod;
+            return isRecent ? s_fastPollInterval : s_pollInterval;
+        }
+    }
 
     /// <summary>Returns the shard that serves a slot; null if it is not known.</summary>
     public ClusterShard? ShardOf(int slot) => Volatile.Read(ref _shardOfSlot)[slot];
@@ -133,7 +145,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <summary>Polls all nodes immediately, and then more often than usual for a few seconds.</summary>
     public void Refresh()
     {
-        TaskCompletionSource hurried;
+        TaskCompletionSource requested;
         lock (_lock)
         {
             if (_refreshRequestedAt > 0 && Clock.GetElapsedTime(_refreshRequestedAt) < s_minRefreshInterval)
@@ -141,10 +153,10 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 return;
             }
             Volatile.Write(ref _refreshRequestedAt, Clock.GetTimestamp());
-            hurried = _refreshRequested;
+            requested = _refreshRequested;
             _refreshRequested = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
-        hurried.TrySetResult();
+        requested.TrySetResult();
     }
 
     /// <summary>Returns the slots of a shard in Redis notation, such as <c>0-5460,5462</c>.</summary>
@@ -172,16 +184,20 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <exception cref="RedisUnavailableException">The node did not answer.</exception>
     internal async Task<string> InfoAsync(EndPoint node, string section, CancellationToken cancellationToken)
     {
-        ClusterNodeMonitor? watch;
+        ClusterNodeMonitor? monitor;
         lock (_lock)
         {
-            watch = _watches.GetValueOrDefault(node);
+            monitor = _monitors.GetValueOrDefault(node);
         }
         try
         {
-            return (string)(await (watch ?? throw new IOException(
-                $"{EndPointCollection.ToString(node)} is not a known node of the cluster."))
-                .ExecuteAsync(cancellationToken, "INFO", section).ConfigureAwait(false))!;
+            if (monitor is null)
+            {
+                throw new IOException($"{EndPointCollection.ToString(node)} is not a known node of the cluster.");
+            }
+
+            var reply = await monitor.ExecuteAsync(cancellationToken, "INFO", section).ConfigureAwait(false);
+            return (string)reply!;
         }
         catch (Exception e) when (e is IOException or TimeoutException)
         {
@@ -194,13 +210,24 @@ internal sealed class ClusterFollower : IAsyncDisposable
     {
         lock (_lock)
         {
-            return [.. _following.Where(f => f.Value == (primaryId, false)).Select(f => _addresses.GetValueOrDefault(f.Key))
-                .OfType<EndPoint>().Select(_watches.GetValueOrDefault).OfType<ClusterNodeMonitor>()];
+            var replicas = new List<ClusterNodeMonitor>();
+            foreach (var (id, replica) in _following)
+            {
+                if (replica.PrimaryId == primaryId
+                    && !replica.IsFailed
+                    && _addresses.TryGetValue(id, out var address)
+                    && _monitors.TryGetValue(address, out var monitor))
+                {
+                    replicas.Add(monitor);
+                }
+            }
+
+            return replicas;
         }
     }
 
     /// <summary>Called when a node has sent a report.</summary>
-    internal void Apply(ClusterNodeMonitor watch, ClusterView view)
+    internal void Apply(ClusterNodeMonitor monitor, ClusterView view)
     {
         if (view.Nodes is [{ Slots.Count: 0 }])
         {
@@ -208,7 +235,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             return;
         }
         Replicas.Apply(view);
-        List<ClusterNodeMonitor> gone;
+        List<ClusterNodeMonitor> removed;
         lock (_lock)
         {
             if (_isStopped)
@@ -217,56 +244,66 @@ internal sealed class ClusterFollower : IAsyncDisposable
             }
             _refusal = null;
             _reporters.Add(view.ReporterId);
-            _isDue |= _claims.Apply(view);
-            UpdateNodes(watch, view);
-            gone = RemoveStaleNodes();
-            var isBelieved = _topologyReady.Task.IsCompleted || _shards.Count > 0 || _reporters.Count > view.Nodes.Count / 2
-                || Clock.GetElapsedTime(_began) > s_others;
-            if (_isDue && isBelieved)
+            _isSlotMapStale |= _claims.Apply(view);
+            UpdateNodes(monitor, view);
+            removed = RemoveStaleNodes();
+            if (_isSlotMapStale && HasEnoughReports(view))
             {
                 RebuildSlotMap();
-                _isDue = false;
+                _isSlotMapStale = false;
             }
         }
-        gone.ForEach(w => _ = w.DisposeAsync().AsTask());
+
+        foreach (var stale in removed)
+        {
+            _ = stale.DisposeAsync().AsTask();
+        }
     }
 
     /// <summary>Called when a node does not answer or replies with an error.</summary>
-    internal void OnNodeFailed(ClusterNodeMonitor watch, Exception failure, bool wasAnswering)
+    internal void OnNodeFailed(ClusterNodeMonitor monitor, Exception failure, bool wasAnswering)
     {
         // Errors such as LOADING and BUSY are temporary, so they are not logged here.
-        if (failure is FormatException || (failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final))
+        var isRejected = failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final;
+        if (failure is FormatException || isRejected)
         {
-            var text = $"{EndPointCollection.ToString(watch.Node)} answers '{failure.Message}'";
-            if (watch.IsNewProblem(text))
+            var text = $"{EndPointCollection.ToString(monitor.Node)} answers '{failure.Message}'";
+            if (monitor.IsNewProblem(text))
             {
                 _logger.LogError(
-                    "Could not read the state of the cluster: {Refusal}. The user needs permission for CLUSTER NODES and INFO, see docs/cluster.md.", text);
+                    "Could not read the state of the cluster: {Refusal}. "
+                    + "The user needs permission for CLUSTER NODES and INFO, see docs/cluster.md.",
+                    text);
             }
             _refusal = text;
             return;
         }
         _unavailableReason = failure.Message;
         // If the node has answered before, its TLS settings are correct. It is frozen, or it failed during the handshake.
-        if (failure is TlsMismatchException && !watch.HasAnswered && watch.IsNewProblem(failure.Message))
+        if (failure is TlsMismatchException && !monitor.HasAnswered && monitor.IsNewProblem(failure.Message))
         {
             _logger.LogError("Could not connect to a node of the cluster: {Reason}", failure.Message);
         }
         if (wasAnswering)
         {
-            _logger.LogDebug(failure, "The cluster node {Node} does not answer.", EndPointCollection.ToString(watch.Node));
+            _logger.LogDebug(failure, "The cluster node {Node} does not answer.", EndPointCollection.ToString(monitor.Node));
             Refresh();
         }
-        if (_forced is not null && ForcedFailover.IsRefused(failure)
-            && Shards.FirstOrDefault(s => watch.Node.Equals(s.Route.Primary)) is { } shard)
+        if (_forcedFailover is null || !ForcedFailover.IsRefused(failure))
         {
-            _forced.Begin(shard, watch.Node);
+            return;
+        }
+
+        var shard = Shards.FirstOrDefault(candidate => monitor.Node.Equals(candidate.Route.Primary));
+        if (shard is not null)
+        {
+            _forcedFailover.Begin(shard, monitor.Node);
         }
     }
 
     public async ValueTask DisposeAsync()
     {
-        List<ClusterNodeMonitor> watches;
+        List<ClusterNodeMonitor> monitors;
         lock (_lock)
         {
             if (_isStopped)
@@ -274,114 +311,172 @@ internal sealed class ClusterFollower : IAsyncDisposable
                 return;
             }
             _isStopped = true;
-            watches = [.. _watches.Values];
+            monitors = [.. _monitors.Values];
         }
-        await Task.WhenAll(watches.Select(w => w.DisposeAsync().AsTask())).ConfigureAwait(false);
-        await Task.WhenAll(_found.Select(s => s.DisposeAsync().AsTask())).ConfigureAwait(false);
+        await Task.WhenAll(monitors.Select(monitor => monitor.DisposeAsync().AsTask())).ConfigureAwait(false);
+        await Task.WhenAll(_allShards.Select(shard => shard.DisposeAsync().AsTask())).ConfigureAwait(false);
     }
 
+    private bool HasEnoughReports(ClusterView view)
+        => _topologyReady.Task.IsCompleted
+            || _shards.Count > 0
+            || _reporters.Count > view.Nodes.Count / 2
+            || Clock.GetElapsedTime(_startedAt) > s_firstReportsTimeout;
+
     /// <summary>Updates the address of each node and the shard of each replica.</summary>
-    private void UpdateNodes(ClusterNodeMonitor watch, ClusterView view)
+    private void UpdateNodes(ClusterNodeMonitor monitor, ClusterView view)
     {
         var now = Clock.GetTimestamp();
-        foreach (var node in view.Nodes.Where(n => !n.IsUnknown))
+        foreach (var node in view.Nodes.Where(node => !node.IsUnknown))
         {
-            // Prefer the address that a node reports for itself, because other nodes may still have an old one.
-            if (node.IsSelf || !_addresses.ContainsKey(node.Id))
-            {
-                _isDue |= _addresses.TryGetValue(node.Id, out var before) && !before.Equals(node.Address);
-                _addresses[node.Id] = node.Address!;
-            }
-            _namedAt[node.Address!] = now;
-            if (node.PrimaryId is { } followed)
-            {
-                _following[node.Id] = (followed, node.IsFailed);
-            }
-            else
-            {
-                _following.Remove(node.Id);
-            }
-            if (!_watches.ContainsKey(node.Address!))
-            {
-                _watches.Add(node.Address!, new ClusterNodeMonitor(this, node.Address!, _options));
-            }
+            UpdateNode(node, now);
         }
-        _namedAt[watch.Node] = now;
-        foreach (var replica in view.Nodes.Where(n => n.PrimaryId is not null))
+
+        _lastListedAt[monitor.Node] = now;
+        foreach (var replica in view.Nodes.Where(node => node.PrimaryId is not null))
         {
-            // Skip a node that is already a primary. The reporting node may not know about the promotion yet.
-            if (_shardOfNode.TryGetValue(replica.PrimaryId!, out var shard)
-                && (!_shardOfNode.TryGetValue(replica.Id, out var own) || own.PrimaryId != replica.Id))
+            // The reporting node may not know yet that the replica was promoted.
+            var isPromoted = _shardOfNode.TryGetValue(replica.Id, out var own) && own.PrimaryId == replica.Id;
+            if (!isPromoted && _shardOfNode.TryGetValue(replica.PrimaryId!, out var shard))
             {
                 _shardOfNode[replica.Id] = shard;
             }
         }
     }
 
+    private void UpdateNode(ClusterNodeState node, long now)
+    {
+        var address = node.Address!;
+
+        // Prefer the address that a node reports for itself, because other nodes may still have an old one.
+        if (node.IsSelf || !_addresses.ContainsKey(node.Id))
+        {
+            _isSlotMapStale |= _addresses.TryGetValue(node.Id, out var before) && !before.Equals(address);
+            _addresses[node.Id] = address;
+        }
+
+        _lastListedAt[address] = now;
+        if (node.PrimaryId is null)
+        {
+            _following.Remove(node.Id);
+        }
+        else
+        {
+            _following[node.Id] = (node.PrimaryId, node.IsFailed);
+        }
+
+        if (!_monitors.ContainsKey(address))
+        {
+            _monitors.Add(address, new ClusterNodeMonitor(this, address, _options));
+        }
+    }
+
     /// <summary>Removes nodes that have been missing from all reports for some time.</summary>
     private List<ClusterNodeMonitor> RemoveStaleNodes()
     {
-        var gone = _watches.Where(w => !_seeds.Contains(w.Key) && Clock.GetElapsedTime(_namedAt.GetValueOrDefault(w.Key)) > s_forgotten)
-            .ToList();
-        foreach (var (node, _) in gone)
+        var removed = new List<ClusterNodeMonitor>();
+        foreach (var (node, monitor) in _monitors)
         {
-            _watches.Remove(node);
+            var missingFor = Clock.GetElapsedTime(_lastListedAt.GetValueOrDefault(node));
+            if (!_seeds.Contains(node) && missingFor > s_staleTimeout)
+            {
+                _monitors.Remove(node);
+                removed.Add(monitor);
+            }
         }
-        return [.. gone.Select(g => g.Value)];
+
+        return removed;
     }
 
     /// <summary>Assigns the slots to shards, and updates the primary of each shard.</summary>
     private void RebuildSlotMap()
     {
-        var owners = Enumerable.Range(0, KeySlot.Count).Select(_claims.OwnerOf).OfType<string>().ToHashSet(StringComparer.Ordinal);
+        UpdateShards();
+
+        var before = _shardOfSlot;
+        var after = new ClusterShard?[KeySlot.Count];
+        for (var slot = 0; slot < after.Length; slot++)
+        {
+            after[slot] = ChooseShard(slot, before[slot]);
+        }
+
+        Volatile.Write(ref _shardOfSlot, after);
+
+        var serving = _allShards.FindAll(shard => Array.IndexOf(after, shard) >= 0);
+        foreach (var emptied in _shards.Except(serving))
+        {
+            _ = Background.Run(() => CloseIfEmptyAsync(emptied));
+        }
+
+        Volatile.Write(ref _shards, serving);
+        if (!before.SequenceEqual(after))
+        {
+            var nextChange = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _slotMapChanged, nextChange).SetResult();
+        }
+
+        var isConnected = _shards.Count > 0 && _shards.All(shard => shard.Connected.IsCompleted);
+        if (isConnected && _topologyReady.TrySetResult())
+        {
+            FailoverMetrics.Begin();
+        }
+    }
+
+    /// <summary>Makes each node that serves slots the primary of a shard.</summary>
+    private void UpdateShards()
+    {
+        var owners = Enumerable.Range(0, KeySlot.Count)
+            .Select(_claims.OwnerOf)
+            .OfType<string>()
+            .ToHashSet(StringComparer.Ordinal);
         foreach (var owner in owners)
         {
             if (!_addresses.TryGetValue(owner, out var address))
             {
                 continue;
             }
-            if (!_shardOfNode.TryGetValue(owner, out var shard) || (shard.PrimaryId != owner && owners.Contains(shard.PrimaryId)))
+
+            var shard = _shardOfNode.GetValueOrDefault(owner);
+            if (shard is null || (shard.PrimaryId != owner && owners.Contains(shard.PrimaryId)))
             {
-                _shardOfNode[owner] = shard = new ClusterShard(this, _found.Count, owner, address, _options, _logger);
-                _found.Add(shard);
-                _logger.LogInformation("{Primary} is the primary of shard {Shard}.", EndPointCollection.ToString(address), shard.Index + 1);
-                _ = shard.Connected.ContinueWith(_ => OnShardConnected(), CancellationToken.None, TaskContinuationOptions.None,
-                    TaskScheduler.Default);
+                AddShard(owner, address);
             }
             else if (shard.PrimaryId != owner || !address.Equals(shard.Route.Primary))
             {
-                var isGivenUp = shard.Route.Primary is { } former && _watches.TryGetValue(former, out var watch) && watch.IsAlive;
-                shard.Follow(owner, address, isGivenUp);
+                shard.Follow(owner, address, isFormerAlive: IsAlive(shard.Route.Primary));
             }
+        }
+    }
+
+    private bool IsAlive(EndPoint? node) => node is not null && _monitors.TryGetValue(node, out var monitor) && monitor.IsAlive;
+
+    private void AddShard(string primaryId, EndPoint address)
+    {
+        var shard = new ClusterShard(this, _allShards.Count, primaryId, address, _options, _logger);
+        _shardOfNode[primaryId] = shard;
+        _allShards.Add(shard);
+        _logger.LogInformation(
+            "{Primary} is the primary of shard {Shard}.",
+            EndPointCollection.ToString(address),
+            shard.Index + 1);
+        _ = shard.Connected.ContinueWith(
+            _ => OnShardConnected(),
+            CancellationToken.None,
+            TaskContinuationOptions.None,
+            TaskScheduler.Default);
+    }
+
+    private ClusterShard? ChooseShard(int slot, ClusterShard? previous)
+    {
+        var owner = _claims.OwnerOf(slot);
+        if (owner is null || !_shardOfNode.TryGetValue(owner, out var shard))
+        {
+            return previous;
         }
 
-        var before = _shardOfSlot;
-        var after = new ClusterShard?[KeySlot.Count];
-        for (var slot = 0; slot < after.Length; slot++)
-        {
-            // Keep the previous shard until the new one is connected. The previous shard refuses commands for a moved slot, and the
-            // library retries them, so nothing is lost.
-            after[slot] = _claims.OwnerOf(slot) is { } owner && _shardOfNode.TryGetValue(owner, out var shard)
-                && (shard.Connected.IsCompleted || before[slot] is null) ? shard : before[slot];
-        }
-        Volatile.Write(ref _shardOfSlot, after);
-        List<ClusterShard> serving = [.. _found.Where(s => Array.IndexOf(after, s) >= 0)];
-        foreach (var emptied in _shards.Except(serving))
-        {
-            _ = Background.Run(() => CloseIfEmptyAsync(emptied));
-        }
-        Volatile.Write(ref _shards, serving);
-        if (!before.SequenceEqual(after))
-        {
-            Interlocked.Exchange(ref _slotMapChanged, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
-        }
-        if (_shards.Count > 0 && _shards.All(s => s.Connected.IsCompleted))
-        {
-            if (_topologyReady.TrySetResult())
-            {
-                FailoverMetrics.Begin();
-            }
-        }
+        // Keep the previous shard until the new one is connected. The previous shard refuses commands for a moved slot, and the
+        // library retries them, so nothing is lost.
+        return shard.Connected.IsCompleted || previous is null ? shard : previous;
     }
 
     /// <summary>
@@ -390,14 +485,14 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// </summary>
     private async Task CloseIfEmptyAsync(ClusterShard shard)
     {
-        await Task.Delay(s_forgotten, Clock).ConfigureAwait(false);
+        await Task.Delay(s_staleTimeout, Clock).ConfigureAwait(false);
         lock (_lock)
         {
             if (_isStopped || _shards.Contains(shard))
             {
                 return;
             }
-            foreach (var node in _shardOfNode.Where(n => n.Value == shard).ToList())
+            foreach (var node in _shardOfNode.Where(entry => entry.Value == shard).ToList())
             {
                 _shardOfNode.Remove(node.Key);
             }

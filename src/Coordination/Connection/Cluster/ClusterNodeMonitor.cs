@@ -10,20 +10,20 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class ClusterNodeMonitor : IAsyncDisposable
 {
     // A node that takes longer counts as unavailable. On a busy machine, even a healthy node needs some time to answer.
-    private static readonly TimeSpan s_bound = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan s_alive = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_replyTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_alivePeriod = TimeSpan.FromSeconds(1);
 
     private readonly ClusterFollower _cluster;
     private readonly BackgroundWork _watching;
     private readonly NodeLink _link;
     private volatile bool _isAnswering;
     private long _answeredAt;
-    private string? _told;
+    private string? _lastProblem;
 
     public ClusterNodeMonitor(ClusterFollower cluster, EndPoint node, ConfigurationOptions options)
     {
         _cluster = cluster;
-        _link = new NodeLink(node, reachedAt: null, options, s_bound);
+        _link = new NodeLink(node, reachedAt: null, options, s_replyTimeout);
         Node = node;
         _watching = new(this, WatchAsync);
         _watching.Start();
@@ -32,7 +32,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     public EndPoint Node { get; }
 
     /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
-    public bool IsAlive => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alive;
+    public bool IsAlive => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alivePeriod;
 
     /// <summary>Gets the slots that the node was sending to another node at its last report.</summary>
     public IReadOnlyList<int> MovingSlots { get; private set; } = [];
@@ -40,7 +40,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     public bool HasAnswered => Volatile.Read(ref _answeredAt) != 0;
 
     /// <summary>Returns true if this error differs from the previous one. Callers use this to log each error only once.</summary>
-    public bool IsNewProblem(string refusal) => Interlocked.Exchange(ref _told, refusal) != refusal;
+    public bool IsNewProblem(string refusal) => Interlocked.Exchange(ref _lastProblem, refusal) != refusal;
 
     public Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
         => _link.ExecuteAsync(cancellationToken, command);
@@ -55,13 +55,13 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     {
         while (!stopping.IsCancellationRequested)
         {
-            var hurried = _cluster.RefreshRequested;
+            var refreshRequested = _cluster.RefreshRequested;
             try
             {
                 var view = await ClusterView.ReadAsync(_link, stopping).ConfigureAwait(false);
                 Volatile.Write(ref _answeredAt, _cluster.Clock.GetTimestamp());
                 _isAnswering = true;
-                _told = null;
+                _lastProblem = null;
                 MovingSlots = view.Self.MovingSlots;
                 _cluster.Apply(this, view);
             }
@@ -75,7 +75,7 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
                 _isAnswering = false;
                 _cluster.OnNodeFailed(this, e, wasAnswering);
             }
-            await Task.WhenAny(hurried, Task.Delay(_cluster.PollInterval, _cluster.Clock, stopping)).ConfigureAwait(false);
+            await Task.WhenAny(refreshRequested, Task.Delay(_cluster.PollInterval, _cluster.Clock, stopping)).ConfigureAwait(false);
         }
     }
 }

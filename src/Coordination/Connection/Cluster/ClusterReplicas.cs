@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </summary>
 internal sealed class ClusterReplicas(TimeProvider clock)
 {
-    private static readonly TimeSpan s_fresh = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
     // The latest report of each node, by node ID.
@@ -17,12 +17,18 @@ internal sealed class ClusterReplicas(TimeProvider clock)
     /// <summary>Adds a node's report.</summary>
     public void Apply(ClusterView view)
     {
-        var replicas = view.Nodes.Where(n => n.PrimaryId is not null && !n.IsUnknown)
-            .Select(n => (Primary: n.PrimaryId!, n.Name, n.IsFailed)).OrderBy(r => r.Name, StringComparer.Ordinal).ToList();
+        var replicas = view.Nodes
+            .Where(node => node.PrimaryId is not null && !node.IsUnknown)
+            .OrderBy(node => node.Name, StringComparer.Ordinal)
+            .ToList();
+        var living = replicas
+            .Where(node => !node.IsFailed)
+            .Select(node => new Replica(node.PrimaryId!, node.Name))
+            .ToList();
+
         lock (_lock)
         {
-            replicas.ForEach(r => _everListed.Add(r.Name));
-            var living = replicas.Where(r => !r.IsFailed).Select(r => (r.Primary, r.Name)).ToList();
+            _everListed.UnionWith(replicas.Select(node => node.Name));
             if (!_reports.TryGetValue(view.ReporterId, out var before) || !before.Living.SequenceEqual(living))
             {
                 _version++;
@@ -41,16 +47,20 @@ internal sealed class ClusterReplicas(TimeProvider clock)
     {
         lock (_lock)
         {
-            var fresh = _reports.Values.Where(s => clock.GetElapsedTime(s.At) < s_fresh).ToList();
+            var fresh = _reports.Values.Where(report => clock.GetElapsedTime(report.At) < s_maxReportAge).ToList();
+
             // If there is no recent report, this process may be cut off from the network. In that case, use the old reports.
-            var listed = (fresh.Count > 0 ? fresh : [.. _reports.Values]).SelectMany(s => s.Living).Where(r => r.Primary == primaryId)
-                .Select(r => r.Name).ToHashSet(StringComparer.Ordinal);
+            var reports = fresh.Count > 0 ? fresh : [.. _reports.Values];
+            var listed = reports
+                .SelectMany(report => report.Living)
+                .Where(replica => replica.PrimaryId == primaryId)
+                .Select(replica => replica.Name)
+                .ToHashSet(StringComparer.Ordinal);
+
             // A name that no node has ever reported belongs to a replica that the primary sees at another address, for example behind a
             // proxy. Always count such a replica, because no report would show that it is down.
             var count = followers.Keys.Count(name => listed.Contains(name) || !_everListed.Contains(name));
-            return new PromotableCount(count, listed.IsSubsetOf(followers.Keys),
-                fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue,
-                0, _version);
+            return new PromotableCount(count, listed.IsSubsetOf(followers.Keys), FirstExpiryOf(fresh), 0, _version);
         }
     }
 
@@ -58,5 +68,18 @@ internal sealed class ClusterReplicas(TimeProvider clock)
     public bool IsCurrent(in PromotableCount count)
         => count.Version == Volatile.Read(ref _version) && clock.GetTimestamp() < count.ValidUntil;
 
-    private sealed record NodeReport(IReadOnlyList<(string Primary, string Name)> Living, long At);
+    private long FirstExpiryOf(List<NodeReport> reports)
+    {
+        if (reports.Count == 0)
+        {
+            return long.MaxValue;
+        }
+
+        var maxAge = (long)(s_maxReportAge.TotalSeconds * clock.TimestampFrequency);
+        return reports.Min(report => report.At) + maxAge;
+    }
+
+    private readonly record struct Replica(string PrimaryId, string Name);
+
+    private sealed record NodeReport(IReadOnlyList<Replica> Living, long At);
 }

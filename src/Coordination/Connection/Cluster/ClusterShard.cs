@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </summary>
 internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 {
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
 
     // Without INFO and CLUSTER, the client cannot detect the cluster. Otherwise, it would follow MOVED replies and connect to other nodes
     // without the tunnel. Disabling SELECT stops the client from sending it before each command that uses ExecuteAsync.
@@ -37,12 +37,15 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     {
         _cluster = cluster;
         _logger = logger;
-        _ids[primary] = _primaryId = primaryId;
+        _primaryId = primaryId;
+        _ids[primary] = primaryId;
         Index = index;
         Route = new PrimaryRoute(new FailoverObserver(logger, cluster.Clock, isAnnounced: false), cluster.Clock);
         Route.Follow(primary, planned: false);
+
+        var name = string.Create(CultureInfo.InvariantCulture, $"cluster-shard-{index + 1}");
         Options = options.Clone();
-        new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, string.Create(CultureInfo.InvariantCulture, $"cluster-shard-{index + 1}"));
+        new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, name);
         Options.CommandMap = s_commands;
         Options.ConfigurationChannel = "";
         // Without INFO, the client cannot read the server version, and would assume 3.0.
@@ -68,8 +71,10 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 
     /// <summary>Gets the shared connection.</summary>
     /// <exception cref="RedisConnectionException">The connection has not been created yet.</exception>
-    public IConnectionMultiplexer Connection => _connection ?? throw new RedisConnectionException(ConnectionFailureType.UnableToConnect,
-        CommandFlags.None, $"Shard {Index + 1} of the cluster is not connected yet.");
+    public IConnectionMultiplexer Connection => _connection ?? throw new RedisConnectionException(
+        ConnectionFailureType.UnableToConnect,
+        CommandFlags.None,
+        $"Shard {Index + 1} of the cluster is not connected yet.");
 
     /// <inheritdoc/>
     public Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken) => Task.FromResult(Route.Primary!);
@@ -90,8 +95,9 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <exception cref="RedisUnavailableException">The primary did not answer.</exception>
     public async Task<(EndPoint? At, string Info)> InfoAsync(string section, CancellationToken cancellationToken)
     {
-        var at = Route.Primary!;
-        return (at, await _cluster.InfoAsync(at, section, cancellationToken).ConfigureAwait(false));
+        var primary = Route.Primary!;
+        var info = await _cluster.InfoAsync(primary, section, cancellationToken).ConfigureAwait(false);
+        return (primary, info);
     }
 
     /// <summary>
@@ -107,9 +113,9 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <param name="bound">The maximum time to wait until the former primary replicates from the new one.</param>
     public async Task<EndPoint?> FindSuccessorAsync(EndPoint former, TimeSpan bound)
     {
-        var began = Route.Clock.GetTimestamp();
+        var start = Route.Clock.GetTimestamp();
         Refresh();
-        while (Route.Clock.GetElapsedTime(began) < bound)
+        while (Route.Clock.GetElapsedTime(start) < bound)
         {
             var changed = Route.Changed;
             var primary = Route.Primary!;
@@ -117,14 +123,11 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
             {
                 try
                 {
-                    var now = ReplicationInfo.Parse(await _cluster.InfoAsync(primary, "replication", CancellationToken.None)
-                        .ConfigureAwait(false));
-                    var then = ReplicationInfo.Parse(await _cluster.InfoAsync(former, "replication", CancellationToken.None)
-                        .ConfigureAwait(false));
-                    if (now.IsPrimary && !then.IsPrimary && then.Id == now.Id)
+                    var successor = await ReadReplicationAsync(primary).ConfigureAwait(false);
+                    var demoted = await ReadReplicationAsync(former).ConfigureAwait(false);
+                    if (successor.IsPrimary && !demoted.IsPrimary && demoted.Id == successor.Id)
                     {
-                        return then.SecondId == now.SecondId && then.SecondOffset > 0 && then.SecondOffset <= now.SecondOffset
-                            ? primary : null;
+                        return HasAllWrites(successor, demoted) ? primary : null;
                     }
                 }
                 catch (RedisUnavailableException)
@@ -132,7 +135,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
                     // The node may answer the next request.
                 }
             }
-            await Task.WhenAny(changed, Task.Delay(s_look, Route.Clock)).ConfigureAwait(false);
+            await Task.WhenAny(changed, Task.Delay(s_pollInterval, Route.Clock)).ConfigureAwait(false);
         }
         return null;
     }
@@ -143,16 +146,17 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <summary>Called when another node has become the primary, or the primary has a new address.</summary>
     /// <param name="primaryId">The ID of the primary.</param>
     /// <param name="primary">The address of the primary.</param>
-    /// <param name="isGivenUp">
+    /// <param name="isFormerAlive">
     /// true if the former primary was demoted and is still running. It then answers the commands that it has already received.
     /// </param>
-    public void Follow(string primaryId, EndPoint primary, bool isGivenUp)
+    public void Follow(string primaryId, EndPoint primary, bool isFormerAlive)
     {
         var former = Route.Primary!;
-        _ids[primary] = _primaryId = primaryId;
+        _primaryId = primaryId;
+        _ids[primary] = primaryId;
         if (!former.Equals(primary))
         {
-            ConnectionMigration.Begin(Route, former, primary, isGivenUp, _logger);
+            ConnectionMigration.Begin(Route, former, primary, isFormerAlive, _logger);
         }
     }
 
@@ -163,6 +167,17 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         {
             await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
         }
+    }
+
+    private static bool HasAllWrites(ReplicationInfo successor, ReplicationInfo demoted)
+        => demoted.SecondId == successor.SecondId
+            && demoted.SecondOffset > 0
+            && demoted.SecondOffset <= successor.SecondOffset;
+
+    private async Task<ReplicationInfo> ReadReplicationAsync(EndPoint node)
+    {
+        var info = await _cluster.InfoAsync(node, "replication", CancellationToken.None).ConfigureAwait(false);
+        return ReplicationInfo.Parse(info);
     }
 
     private async Task ConnectAsync()

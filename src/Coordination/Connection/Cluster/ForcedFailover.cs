@@ -26,8 +26,8 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
 {
     // The time limit for checking the replicas. It is short, because they notice immediately when the primary's process ends.
-    private static readonly TimeSpan s_witness = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan s_checkTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromSeconds(10);
     // If a replica lost its primary earlier than this, the cause was a different problem.
     private const int MaxLinkDownSeconds = 2;
@@ -43,13 +43,28 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// <summary>Called when the port of a shard's primary refuses connections. Checks the replicas in the background.</summary>
     public void Begin(ClusterShard shard, EndPoint primary)
     {
-        var now = cluster.Clock.GetTimestamp();
-        if (_begunAt.TryGetValue(shard, out var begunAt)
-            ? cluster.Clock.GetElapsedTime(begunAt, now) > s_retryInterval && _begunAt.TryUpdate(shard, now, begunAt)
-            : _begunAt.TryAdd(shard, now))
+        if (TryBegin(shard))
         {
             _ = Background.Run(() => RunAsync(shard, primary));
         }
+    }
+
+    private static bool HasJustLostPrimary(NodeFields replica)
+        => replica["role"] == "slave"
+            && replica["master_link_status"] == "down"
+            && replica.FindNumber("master_link_down_since_seconds") is >= 0 and <= MaxLinkDownSeconds
+            && replica["master_sync_in_progress"] == "0";
+
+    /// <summary>Returns false if a check of this shard has begun within the retry interval.</summary>
+    private bool TryBegin(ClusterShard shard)
+    {
+        var now = cluster.Clock.GetTimestamp();
+        if (!_begunAt.TryGetValue(shard, out var begunAt))
+        {
+            return _begunAt.TryAdd(shard, now);
+        }
+
+        return cluster.Clock.GetElapsedTime(begunAt, now) > s_retryInterval && _begunAt.TryUpdate(shard, now, begunAt);
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "If this fails, the cluster itself fails over after its node timeout.")]
@@ -58,7 +73,8 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
         var name = EndPointCollection.ToString(primary);
         try
         {
-            if (await FindReplicaAsync(shard, primary).ConfigureAwait(false) is not { } replica)
+            var replica = await FindReplicaAsync(shard, primary).ConfigureAwait(false);
+            if (replica is null)
             {
                 logger.LogInformation(
                     "{Primary} refuses connections, but may still be running. The cluster itself decides whether to fail over.", name);
@@ -72,7 +88,9 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
             }
             await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "FAILOVER", "FORCE").ConfigureAwait(false);
             logger.LogWarning(
-                "The process of {Primary} has ended: its port refuses connections, and its replicas are disconnected. Requested the promotion of {Replica}.", name,
+                "The process of {Primary} has ended: its port refuses connections, and its replicas are disconnected. "
+                + "Requested the promotion of {Replica}.",
+                name,
                 EndPointCollection.ToString(replica.Node));
             cluster.Refresh();
         }
@@ -86,32 +104,41 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// <summary>Returns the replica with the most data if all replicas have just lost their primary; otherwise, null.</summary>
     private async Task<ClusterNodeMonitor?> FindReplicaAsync(ClusterShard shard, EndPoint primary)
     {
-        for (var began = cluster.Clock.GetTimestamp(); cluster.Clock.GetElapsedTime(began) < s_witness;
-            await Task.Delay(s_look, cluster.Clock).ConfigureAwait(false))
+        var start = cluster.Clock.GetTimestamp();
+        while (cluster.Clock.GetElapsedTime(start) < s_checkTimeout)
         {
             var replicas = cluster.LivingReplicasOf(shard.PrimaryId);
             if (replicas.Count == 0 || !primary.Equals(shard.Route.Primary))
             {
                 return null;
             }
-            var best = ((ClusterNodeMonitor? Node, long Offset))(null, -1);
-            var isGone = true;
+            ClusterNodeMonitor? best = null;
+            var bestOffset = -1L;
+            var allLostPrimary = true;
             foreach (var replica in replicas)
             {
-                var link = NodeFields.OfInfo((string)(await replica.ExecuteAsync(CancellationToken.None, "INFO", "replication")
-                    .ConfigureAwait(false))!);
-                isGone &= link["role"] == "slave" && link["master_link_status"] == "down"
-                    && link.FindNumber("master_link_down_since_seconds") is >= 0 and <= MaxLinkDownSeconds
-                    && link["master_sync_in_progress"] == "0";
-                if (isGone && link.Number("slave_repl_offset") is var offset && offset > best.Offset)
+                var info = await replica.ExecuteAsync(CancellationToken.None, "INFO", "replication").ConfigureAwait(false);
+                var fields = NodeFields.OfInfo((string)info!);
+                allLostPrimary &= HasJustLostPrimary(fields);
+                if (!allLostPrimary)
                 {
-                    best = (replica, offset);
+                    continue;
+                }
+
+                var offset = fields.Number("slave_repl_offset");
+                if (offset > bestOffset)
+                {
+                    best = replica;
+                    bestOffset = offset;
                 }
             }
-            if (isGone)
+
+            if (allLostPrimary)
             {
-                return best.Node;
+                return best;
             }
+
+            await Task.Delay(s_pollInterval, cluster.Clock).ConfigureAwait(false);
         }
         return null;
     }
@@ -122,16 +149,24 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
     /// </summary>
     private async Task<bool> WasElectedRecentlyAsync(ClusterShard shard, ClusterNodeMonitor replica)
     {
-        if (!((string)(await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "INFO").ConfigureAwait(false))!)
-            .Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
+        var info = (string)(await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "INFO").ConfigureAwait(false))!;
+        if (!info.Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
         {
             return false;
         }
-        var timeout = await replica.ExecuteAsync(CancellationToken.None, "CONFIG", "GET", "cluster-node-timeout")
-            .ConfigureAwait(false) is object?[] { Length: 2 } pair
-            ? TimeSpan.FromMilliseconds(Number((string)pair[1]!)) : s_defaultNodeTimeout;
-        return cluster.Clock.GetElapsedTime(shard.Route.ChangedAt) < 4 * timeout;
+        var nodeTimeout = await ReadNodeTimeoutAsync(replica).ConfigureAwait(false);
+        return cluster.Clock.GetElapsedTime(shard.Route.ChangedAt) < 4 * nodeTimeout;
     }
 
-    private static long Number(string text) => long.Parse(text, CultureInfo.InvariantCulture);
+    private static async Task<TimeSpan> ReadNodeTimeoutAsync(ClusterNodeMonitor node)
+    {
+        var reply = await node.ExecuteAsync(CancellationToken.None, "CONFIG", "GET", "cluster-node-timeout")
+            .ConfigureAwait(false);
+        if (reply is not object?[] { Length: 2 } setting)
+        {
+            return s_defaultNodeTimeout;
+        }
+
+        return TimeSpan.FromMilliseconds(long.Parse((string)setting[1]!, CultureInfo.InvariantCulture));
+    }
 }

@@ -121,15 +121,22 @@ public static class RedisFailure
         => exception is RedisServerException && $"{exception.Message} ".StartsWith($"{code} ", StringComparison.Ordinal);
 
     /// <summary>Creates the exception for an error reply that was not received through StackExchange.Redis.</summary>
-    internal static RedisServerException OfReply(string reply) => new(reply.Split(' ', 2)[0] switch
+    internal static RedisServerException OfReply(string reply)
     {
-        "ERR" => RedisErrorKind.UnknownError,
-        "MISCONF" => RedisErrorKind.Misconfigured,
-        "NOPERM" => RedisErrorKind.NoPermission,
-        "OOM" => RedisErrorKind.OutOfMemory,
-        // The other kinds have the same names as their error codes.
-        var code => Enum.TryParse<RedisErrorKind>(code, ignoreCase: true, out var kind) ? kind : RedisErrorKind.Unknown,
-    }, CommandFlags.None, reply);
+        var code = reply.Split(' ', 2)[0];
+        var kind = code switch
+        {
+            "ERR" => RedisErrorKind.UnknownError,
+            "MISCONF" => RedisErrorKind.Misconfigured,
+            "NOPERM" => RedisErrorKind.NoPermission,
+            "OOM" => RedisErrorKind.OutOfMemory,
+
+            // The other kinds have the same names as their error codes.
+            _ when Enum.TryParse<RedisErrorKind>(code, ignoreCase: true, out var named) => named,
+            _ => RedisErrorKind.Unknown,
+        };
+        return new RedisServerException(kind, CommandFlags.None, reply);
+    }
 
     /// <summary>
     /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example by cancelling, by

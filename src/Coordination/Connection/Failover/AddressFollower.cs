@@ -15,13 +15,13 @@ namespace AspireRedis.Coordination.Connection;
 /// connections. Each client then resolves the name again and reconnects.
 /// </remarks>
 /// <param name="inner">The tunnel that the options had before.</param>
-/// <param name="silence">The time to wait for a reply before the server is considered unavailable.</param>
+/// <param name="replyTimeout">The time to wait for a reply before the server is considered unavailable.</param>
 /// <param name="logger">The logger.</param>
-internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger logger, TimeProvider clock) : DelegatingTunnel(inner)
+internal sealed class AddressFollower(Tunnel? inner, TimeSpan replyTimeout, ILogger logger, TimeProvider clock) : DelegatingTunnel(inner)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_addressInterval = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan s_minInterval = TimeSpan.FromMilliseconds(250);
 
     private readonly HashSet<Socket> _sockets = [];
     private TaskCompletionSource _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -50,25 +50,28 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
     /// <summary>Checks the server of a connection until the token is cancelled.</summary>
     public async Task WatchAsync(IConnectionMultiplexer connection, CancellationToken stopping)
     {
-        for (string? problem = null; ;)
+        string? problem = null;
+        while (true)
         {
-            await Task.Delay(s_pause, clock, stopping).ConfigureAwait(false);
+            await Task.Delay(s_minInterval, clock, stopping).ConfigureAwait(false);
             if (problem is not null || !connection.IsConnected)
             {
                 // The rejections so far may have come through connections that are now closed.
                 _hasRejectedWrite = false;
             }
-            await Task.WhenAny(_failed.Task, Task.Delay(problem is null ? s_interval - s_pause : TimeSpan.Zero, clock, stopping))
-                .ConfigureAwait(false);
+            var delay = problem is null ? s_interval - s_minInterval : TimeSpan.Zero;
+            await Task.WhenAny(_failed.Task, Task.Delay(delay, clock, stopping)).ConfigureAwait(false);
             Volatile.Write(ref _failed, new(TaskCreationOptions.RunContinuationsAsynchronously));
             if (!connection.IsConnected)
             {
                 continue;
             }
-            var before = problem;
-            if ((problem = await FindProblemAsync(connection, stopping).ConfigureAwait(false)) is not null)
+            var previous = problem;
+            problem = await FindProblemAsync(connection, stopping).ConfigureAwait(false);
+            if (problem is not null)
             {
-                logger.Log(problem == before ? LogLevel.Debug : LogLevel.Warning, "The Redis server {Problem}. Connecting again.", problem);
+                var level = problem == previous ? LogLevel.Debug : LogLevel.Warning;
+                logger.Log(level, "The Redis server {Problem}. Connecting again.", problem);
                 ResetAll();
             }
         }
@@ -86,7 +89,7 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
 
         async Task CheckAsync()
         {
-            var link = new NodeLink(options.EndPoints[0], reachedAt: null, options, silence);
+            var link = new NodeLink(options.EndPoints[0], reachedAt: null, options, replyTimeout);
             ReplicationInfo server;
             await using (link.ConfigureAwait(false))
             {
@@ -128,7 +131,8 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
     {
         const string Demoted = "is a replica";
         // The client reads the role when it connects, and then sends no writes to a replica.
-        if (Array.Find(connection.GetServers(), server => server.IsConnected && !server.IsReplica) is not { } primary)
+        var primary = Array.Find(connection.GetServers(), server => server.IsConnected && !server.IsReplica);
+        if (primary is null)
         {
             return _needsPrimary ? Demoted : null;
         }
@@ -136,10 +140,11 @@ internal sealed class AddressFollower(Tunnel? inner, TimeSpan silence, ILogger l
         try
         {
             var reply = primary.ExecuteAsync("INFO", "replication");
-            await ((Task)reply).WaitAsync(silence, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)reply).WaitAsync(replyTimeout, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             // If this process was suspended, the reply has arrived, but has not been read yet.
-            var info = await reply.WaitAsync(s_pause, stopping).ConfigureAwait(false);
-            return !ReplicationInfo.Parse((string)info!).IsPrimary || _hasRejectedWrite ? Demoted : null;
+            var info = await reply.WaitAsync(s_minInterval, stopping).ConfigureAwait(false);
+            var isPrimary = ReplicationInfo.Parse((string)info!).IsPrimary;
+            return isPrimary && !_hasRejectedWrite ? null : Demoted;
         }
         catch (TimeoutException)
         {

@@ -25,10 +25,10 @@ namespace AspireRedis.Coordination.Connection;
 /// </param>
 internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILogger logger, bool renew = false)
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_stepTimeout = TimeSpan.FromSeconds(1);
     // A running server answers within this time. A frozen one must not delay commands for longer.
-    private static readonly TimeSpan s_lastAnswers = TimeSpan.FromMilliseconds(25);
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_failoverDrainTimeout = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Points the route to another node, and moves the connections there in the background.</summary>
     public static void Begin(PrimaryRoute route, EndPoint former, EndPoint node, bool planned, ILogger logger)
@@ -68,7 +68,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
         if (planned)
         {
             // Give the dedicated connections time to receive their last replies.
-            await Task.Delay(s_bound, route.Clock).ConfigureAwait(false);
+            await Task.Delay(s_stepTimeout, route.Clock).ConfigureAwait(false);
             route.Fence(dedicated: true);
         }
     }
@@ -76,8 +76,8 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// <summary>Waits until the old primary has answered all commands or the connection is lost.</summary>
     private async Task DrainAsync(IConnectionMultiplexer connection)
     {
-        var began = route.Clock.GetTimestamp();
-        var bound = planned ? s_bound : s_lastAnswers;
+        var start = route.Clock.GetTimestamp();
+        var timeout = planned ? s_stepTimeout : s_failoverDrainTimeout;
         try
         {
             if (!planned && !connection.IsConnected)
@@ -85,10 +85,21 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
                 // No command is waiting for a reply. The client sends its queued commands after it reconnects.
                 return;
             }
-            while (bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero
-                && await IsPrimaryAsync(connection, left).ConfigureAwait(false) && planned)
+            while (true)
             {
-                await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
+                var remaining = timeout - route.Clock.GetElapsedTime(start);
+                if (remaining <= TimeSpan.Zero)
+                {
+                    return;
+                }
+
+                var isPrimary = await IsPrimaryAsync(connection, remaining).ConfigureAwait(false);
+                if (!isPrimary || !planned)
+                {
+                    return;
+                }
+
+                await Task.Delay(s_pollInterval, route.Clock).ConfigureAwait(false);
             }
         }
         catch (Exception e)
@@ -105,12 +116,18 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// </remarks>
     private async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
     {
-        var began = route.Clock.GetTimestamp();
-        while (s_bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero)
+        var start = route.Clock.GetTimestamp();
+        while (true)
         {
+            var remaining = s_stepTimeout - route.Clock.GetElapsedTime(start);
+            if (remaining <= TimeSpan.Zero)
+            {
+                return;
+            }
+
             try
             {
-                if (await IsPrimaryAsync(connection, left).ConfigureAwait(false))
+                if (await IsPrimaryAsync(connection, remaining).ConfigureAwait(false))
                 {
                     return;
                 }
@@ -123,10 +140,13 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 // The command was sent on the closed socket, or the client refused to send it.
             }
-            await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
+            await Task.Delay(s_pollInterval, route.Clock).ConfigureAwait(false);
         }
     }
 
-    private static async Task<bool> IsPrimaryAsync(IConnectionMultiplexer connection, TimeSpan bound)
-        => (string?)(await connection.GetDatabase().ExecuteAsync("ROLE").WaitAsync(bound).ConfigureAwait(false))[0] == "master";
+    private static async Task<bool> IsPrimaryAsync(IConnectionMultiplexer connection, TimeSpan timeout)
+    {
+        var role = await connection.GetDatabase().ExecuteAsync("ROLE").WaitAsync(timeout).ConfigureAwait(false);
+        return (string?)role[0] == "master";
+    }
 }

@@ -18,24 +18,25 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool isAnnounced = true)
 {
     // A command that takes longer counts as delayed.
-    private static readonly TimeSpan s_stalled = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan s_delayThreshold = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(250);
     // Other delayed commands may end shortly after the first success. Wait for them, so that the span can link to them.
-    private static readonly TimeSpan s_stragglers = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_settlePeriod = TimeSpan.FromMilliseconds(500);
     // The maximum time to wait for the Sentinels' announcement and for the first success, which can come late if the process sends few
     // commands.
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_completionTimeout = TimeSpan.FromSeconds(30);
 
     // The maximum number of links in a failover's span. A failover can delay thousands of commands.
     private const int MaxLinks = 100;
+    private const int MaxRecent = 10;
 
     private readonly Lock _lock = new();
     private readonly long _origin = clock.GetTimestamp();
     private readonly DateTimeOffset _originTime = clock.GetUtcNow();
-    private readonly Dictionary<string, Sign> _signs = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Milestone> _milestones = new(StringComparer.Ordinal);
     private Failover? _failover;
-    private long _firstTrouble;
-    private volatile bool _alert;
+    private long _firstDelayedAt;
+    private volatile bool _isFailoverSuspected;
     private volatile FailoverReport[] _recent = [];
 
     /// <summary>Gets the last failover or planned switchover; null if there was none.</summary>
@@ -47,27 +48,27 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
     /// <summary>Called when a command succeeds. The command started at <paramref name="start"/>.</summary>
     public void OnCommandSucceeded(long start)
     {
-        var stalled = clock.GetElapsedTime(start) >= s_stalled;
-        if (!_alert && !stalled)
+        var isDelayed = clock.GetElapsedTime(start) >= s_delayThreshold;
+        if (!_isFailoverSuspected && !isDelayed)
         {
             return;
         }
         lock (_lock)
         {
-            if (stalled)
+            if (isDelayed)
             {
-                Trouble(start);
+                RecordDelay(start);
             }
             if (_failover is null)
             {
                 // The problem ended without a failover.
-                _firstTrouble = 0;
-                _alert = _signs.Count > 0;
+                _firstDelayedAt = 0;
+                _isFailoverSuspected = _milestones.Count > 0;
             }
             else if (_failover.FirstSuccess == 0)
             {
                 _failover.FirstSuccess = clock.GetTimestamp();
-                _signs.TryAdd("first-success", new Sign(_failover.FirstSuccess, null));
+                _milestones.TryAdd("first-success", new Milestone(_failover.FirstSuccess, null));
             }
         }
     }
@@ -79,8 +80,8 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
         {
             if (_failover is not { FirstSuccess: > 0 })
             {
-                Trouble(start);
-                _alert = true;
+                RecordDelay(start);
+                _isFailoverSuspected = true;
             }
         }
     }
@@ -93,22 +94,22 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
             if (message is "-sdown" or "-odown" && _failover is null)
             {
                 // Valkey sends this message at the start of each manual failover, although the primary was never down.
-                if (_signs.ContainsKey("sdown") || _signs.ContainsKey("odown"))
+                if (_milestones.ContainsKey("sdown") || _milestones.ContainsKey("odown"))
                 {
                     logger.LogInformation("Sentinel {Sentinel} no longer considers the primary down.",
                         EndPointCollection.ToString(sentinel));
-                    _signs.Clear();
+                    _milestones.Clear();
                 }
                 return;
             }
             // These messages never start a failover. They belong to one that has already been reported.
-            if (_signs.Count == 0 && message is not ("+sdown" or "+odown" or "+try-failover"))
+            if (_milestones.Count == 0 && message is not ("+sdown" or "+odown" or "+try-failover"))
             {
                 return;
             }
-            if (message[0] == '+' && _signs.TryAdd(message[1..], new Sign(clock.GetTimestamp(), sentinel)))
+            if (message[0] == '+' && _milestones.TryAdd(message[1..], new Milestone(clock.GetTimestamp(), sentinel)))
             {
-                _alert = true;
+                _isFailoverSuspected = true;
                 if (message is "+sdown" or "+odown")
                 {
                     logger.LogWarning("Sentinel {Sentinel} reports {Message} for the primary.",
@@ -121,8 +122,14 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
     /// <summary>Called when another node becomes the primary.</summary>
     public void OnPrimaryChanged(EndPoint from, EndPoint to, bool planned)
     {
-        logger.Log(planned ? LogLevel.Information : LogLevel.Warning, "{Primary} has replaced {Former} as the primary ({Kind}).",
-            EndPointCollection.ToString(to), EndPointCollection.ToString(from), planned ? "planned switchover" : "failover");
+        var former = EndPointCollection.ToString(from);
+        var primary = EndPointCollection.ToString(to);
+        logger.Log(
+            planned ? LogLevel.Information : LogLevel.Warning,
+            "{Primary} has replaced {Former} as the primary ({Kind}).",
+            primary,
+            former,
+            KindOf(planned));
         FailoverMetrics.Failovers.Add(1, FailoverMetrics.Planned(planned));
         Failover failover;
         lock (_lock)
@@ -131,11 +138,13 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
             {
                 Complete(_failover);
             }
-            _failover = failover = new Failover(from, to, planned, clock.GetTimestamp());
-            _recent = [new FailoverReport(EndPointCollection.ToString(from), EndPointCollection.ToString(to), planned, Time(failover.At),
-                IsOver: false, Blackout: null), .. _recent.Take(9)];
-            _signs["followed"] = new Sign(failover.At, null);
-            _alert = true;
+            failover = new Failover(former, primary, planned, clock.GetTimestamp());
+            _failover = failover;
+
+            var report = new FailoverReport(former, primary, planned, TimeOf(failover.At), IsOver: false, Blackout: null);
+            _recent = [report, .. _recent.Take(MaxRecent - 1)];
+            _milestones["followed"] = new Milestone(failover.At, null);
+            _isFailoverSuspected = true;
         }
         _ = CompleteAsync(failover);
     }
@@ -145,26 +154,27 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
     {
         lock (_lock)
         {
-            if (_failover?.DelayedCommands is { Count: < MaxLinks } heldUp)
+            if (_failover?.DelayedCommands is { Count: < MaxLinks } delayed)
             {
-                heldUp.Add(command);
+                delayed.Add(command);
             }
         }
     }
+
+    private static string KindOf(bool planned) => planned ? "planned switchover" : "failover";
 
     private async Task CompleteAsync(Failover failover)
     {
         while (true)
         {
-            await Task.Delay(s_look, clock).ConfigureAwait(false);
+            await Task.Delay(s_pollInterval, clock).ConfigureAwait(false);
             lock (_lock)
             {
                 if (!ReferenceEquals(_failover, failover))
                 {
                     return;
                 }
-                var over = failover.FirstSuccess > 0 && clock.GetElapsedTime(failover.FirstSuccess) > s_stragglers;
-                if ((over && (!isAnnounced || _signs.ContainsKey("switch-master"))) || clock.GetElapsedTime(failover.At) > s_patience)
+                if (IsOver(failover))
                 {
                     Complete(failover);
                     return;
@@ -173,65 +183,108 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
         }
     }
 
+    private bool IsOver(Failover failover)
+    {
+        if (clock.GetElapsedTime(failover.At) > s_completionTimeout)
+        {
+            return true;
+        }
+
+        var hasSettled = failover.FirstSuccess > 0 && clock.GetElapsedTime(failover.FirstSuccess) > s_settlePeriod;
+        var awaitsAnnouncement = isAnnounced && !_milestones.ContainsKey("switch-master");
+        return hasSettled && !awaitsAnnouncement;
+    }
+
     /// <summary>
     /// Reports a failover after it has ended, with one log entry, one metric and one span. Anything else that should happen once per
     /// failover belongs here.
     /// </summary>
     private void Complete(Failover failover)
     {
-        TimeSpan? blackout = _firstTrouble > 0 && failover.FirstSuccess > 0
-            ? clock.GetElapsedTime(_firstTrouble, failover.FirstSuccess) : null;
-        var begin = _signs.Values.Min(s => s.At);
-        begin = _firstTrouble > 0 ? Math.Min(begin, _firstTrouble) : begin;
-        // The span has no parent, because a failover does not belong to a request.
-        Activity.Current = null;
-        using (var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
-            "redis failover", ActivityKind.Internal, default(ActivityContext), startTime: Time(begin)))
+        TimeSpan? blackout = null;
+        if (_firstDelayedAt > 0 && failover.FirstSuccess > 0)
         {
-            activity?.SetTag("db.system.name", "redis");
-            activity?.SetTag("redis.failover.planned", failover.Planned);
-            activity?.SetTag("redis.failover.from", EndPointCollection.ToString(failover.From));
-            activity?.SetTag("redis.failover.to", EndPointCollection.ToString(failover.To));
-            activity?.SetTag("redis.failover.blackout", blackout?.TotalSeconds);
-            failover.DelayedCommands.ForEach(command => activity?.AddLink(new ActivityLink(command)));
-            foreach (var (name, sign) in _signs.OrderBy(s => s.Value.At))
-            {
-                activity?.AddEvent(new ActivityEvent(name, Time(sign.At),
-                    sign.Sentinel is null ? null
-                    : new ActivityTagsCollection { ["redis.sentinel"] = EndPointCollection.ToString(sign.Sentinel) }));
-            }
-            activity?.SetEndTime(Time(_signs.Values.Max(s => s.At)).UtcDateTime);
+            blackout = clock.GetElapsedTime(_firstDelayedAt, failover.FirstSuccess);
         }
-        var (from, to) = (EndPointCollection.ToString(failover.From), EndPointCollection.ToString(failover.To));
+
+        RecordSpan(failover, blackout);
         if (blackout is { } measured)
         {
             logger.LogInformation(
-                "The {Kind} from {Former} to {Primary} has ended. Commands from this process were blocked for {Blackout:0.000} s.",
-                failover.Kind, from, to, measured.TotalSeconds);
+                "The {Kind} from {Former} to {Primary} has ended. "
+                + "Commands from this process were blocked for {Blackout:0.000} s.",
+                KindOf(failover.Planned),
+                failover.From,
+                failover.To,
+                measured.TotalSeconds);
             FailoverMetrics.Blackout.Record(measured.TotalSeconds, FailoverMetrics.Planned(failover.Planned));
         }
         else
         {
-            logger.LogInformation("The {Kind} from {Former} to {Primary} has ended. No command from this process was delayed.",
-                failover.Kind, from, to);
+            logger.LogInformation(
+                "The {Kind} from {Former} to {Primary} has ended. No command from this process was delayed.",
+                KindOf(failover.Planned),
+                failover.From,
+                failover.To);
         }
         _recent = [_recent[0] with { IsOver = true, Blackout = blackout }, .. _recent[1..]];
         _failover = null;
-        _firstTrouble = 0;
-        _signs.Clear();
-        _alert = false;
+        _firstDelayedAt = 0;
+        _milestones.Clear();
+        _isFailoverSuspected = false;
     }
 
-    private void Trouble(long start) => _firstTrouble = _firstTrouble == 0 ? start : Math.Min(_firstTrouble, start);
-
-    private DateTimeOffset Time(long ticks) => _originTime + clock.GetElapsedTime(_origin, ticks);
-
-    private readonly record struct Sign(long At, EndPoint? Sentinel);
-
-    private sealed record Failover(EndPoint From, EndPoint To, bool Planned, long At)
+    private void RecordSpan(Failover failover, TimeSpan? blackout)
     {
-        public string Kind => Planned ? "planned switchover" : "failover";
+        var start = _milestones.Values.Min(milestone => milestone.At);
+        if (_firstDelayedAt > 0)
+        {
+            start = Math.Min(start, _firstDelayedAt);
+        }
 
+        // The span has no parent, because a failover does not belong to a request.
+        Activity.Current = null;
+        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            "redis failover",
+            ActivityKind.Internal,
+            default(ActivityContext),
+            startTime: TimeOf(start));
+        if (activity is null)
+        {
+            return;
+        }
+
+        activity.SetTag("db.system.name", "redis");
+        activity.SetTag("redis.failover.planned", failover.Planned);
+        activity.SetTag("redis.failover.from", failover.From);
+        activity.SetTag("redis.failover.to", failover.To);
+        activity.SetTag("redis.failover.blackout", blackout?.TotalSeconds);
+        foreach (var command in failover.DelayedCommands)
+        {
+            activity.AddLink(new ActivityLink(command));
+        }
+
+        foreach (var (name, milestone) in _milestones.OrderBy(entry => entry.Value.At))
+        {
+            activity.AddEvent(new ActivityEvent(name, TimeOf(milestone.At), milestone.ToTags()));
+        }
+
+        var end = _milestones.Values.Max(milestone => milestone.At);
+        activity.SetEndTime(TimeOf(end).UtcDateTime);
+    }
+
+    private void RecordDelay(long start) => _firstDelayedAt = _firstDelayedAt == 0 ? start : Math.Min(_firstDelayedAt, start);
+
+    private DateTimeOffset TimeOf(long ticks) => _originTime + clock.GetElapsedTime(_origin, ticks);
+
+    private readonly record struct Milestone(long At, EndPoint? Sentinel)
+    {
+        public ActivityTagsCollection? ToTags()
+            => Sentinel is null ? null : new() { ["redis.sentinel"] = EndPointCollection.ToString(Sentinel) };
+    }
+
+    private sealed record Failover(string From, string To, bool Planned, long At)
+    {
         public long FirstSuccess { get; set; }
 
         public List<ActivityContext> DelayedCommands { get; } = [];

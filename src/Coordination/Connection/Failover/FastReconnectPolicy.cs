@@ -16,19 +16,20 @@ namespace AspireRedis.Coordination.Connection;
 /// </remarks>
 internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
 {
-    private static readonly TimeSpan s_handshake = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_handshakeTimeout = TimeSpan.FromSeconds(5);
 
     // The precision with which the client measures elapsed time.
-    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_clockResolution = TimeSpan.FromMilliseconds(20);
 
     private readonly PrimaryRoute? _route;
-    private readonly Action<EndPoint, ConnectionType, Socket>? _given;
+    private readonly Action<EndPoint, ConnectionType, Socket>? _innerCallback;
     private readonly ConcurrentDictionary<(EndPoint, ConnectionType), (Socket Socket, long Start)> _attempts = new();
 
-    private FastReconnectPolicy(PrimaryRoute? route, Action<EndPoint, ConnectionType, Socket>? given)
+    private FastReconnectPolicy(PrimaryRoute? route, Action<EndPoint, ConnectionType, Socket>? innerCallback)
     {
         _route = route;
-        _given = given;
+        _innerCallback = innerCallback;
     }
 
     private TimeProvider Clock => _route?.Clock ?? TimeProvider.System;
@@ -38,17 +39,33 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     /// <param name="route">The route whose changes trigger a reconnect; null if there is none.</param>
     public static void Use(ConfigurationOptions options, PrimaryRoute? route)
     {
-        var given = options.BeforeSocketConnect;
-        var policy = new FastReconnectPolicy(route, given?.Target is FastReconnectPolicy before ? before._given : given);
+        var innerCallback = options.BeforeSocketConnect;
+        if (innerCallback?.Target is FastReconnectPolicy previous)
+        {
+            innerCallback = previous._innerCallback;
+        }
+
+        var policy = new FastReconnectPolicy(route, innerCallback);
         options.ReconnectRetryPolicy = policy;
-        options.BeforeSocketConnect = options.Ssl ? policy.Begin : policy._given;
+        options.BeforeSocketConnect = options.Ssl ? policy.Begin : policy._innerCallback;
     }
 
     public bool ShouldRetry(long currentRetryCount, int timeElapsedMillisecondsSinceLastRetry)
     {
         var elapsed = TimeSpan.FromMilliseconds(timeElapsedMillisecondsSinceLastRetry);
-        return _route is { ChangedAt: > 0 and var changed } && Clock.GetElapsedTime(changed) < elapsed
-            || elapsed >= TimeSpan.FromMilliseconds(500) && (elapsed >= s_handshake || !IsInHandshake(elapsed));
+        var changedAt = _route?.ChangedAt ?? 0;
+        if (changedAt > 0 && Clock.GetElapsedTime(changedAt) < elapsed)
+        {
+            // The primary has changed since the last attempt.
+            return true;
+        }
+
+        if (elapsed < s_retryInterval)
+        {
+            return false;
+        }
+
+        return elapsed >= s_handshakeTimeout || !IsInHandshake(elapsed);
     }
 
     /// <summary>
@@ -56,8 +73,13 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     /// a failed attempt. Later attempts are ignored, because they belong to other connections.
     /// </summary>
     private bool IsInHandshake(TimeSpan elapsed)
-        => _attempts.Values.Where(a => Clock.GetElapsedTime(a.Start) <= elapsed + s_tick)
-            .OrderBy(a => a.Start).FirstOrDefault().Socket is { Connected: true };
+    {
+        var first = _attempts.Values
+            .Where(attempt => Clock.GetElapsedTime(attempt.Start) <= elapsed + s_clockResolution)
+            .OrderBy(attempt => attempt.Start)
+            .FirstOrDefault();
+        return first.Socket is { Connected: true };
+    }
 
     private void Begin(EndPoint node, ConnectionType type, Socket socket)
     {
@@ -66,6 +88,6 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
         {
             _attempts[(node, type)] = (socket, Clock.GetTimestamp());
         }
-        _given?.Invoke(node, type, socket);
+        _innerCallback?.Invoke(node, type, socket);
     }
 }

@@ -9,9 +9,14 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class NodeTunnel(PrimaryRoute route, EndPoint node, Tunnel? inner) : DelegatingTunnel(inner)
 {
     public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
-        => node.Equals(route.Primary)
-            ? NodeAddress.ResolveAsync(node, Inner, cancellationToken)
-            : throw new IOException($"{EndPointCollection.ToString(node)} is no longer the primary.");
+    {
+        if (!node.Equals(route.Primary))
+        {
+            throw new IOException($"{EndPointCollection.ToString(node)} is no longer the primary.");
+        }
+
+        return NodeAddress.ResolveAsync(node, Inner, cancellationToken);
+    }
 
     protected override void OnConnected(Socket socket) => route.Register(socket, node, dedicated: true);
 }

@@ -185,7 +185,9 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         bool planned;
         lock (_lock)
         {
-            (from, to, planned) = (_former, _primary, _planned);
+            from = _former;
+            to = _primary;
+            planned = _planned;
         }
         if (from is null)
         {

@@ -13,7 +13,7 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : DelegatingTunnel(inner)
 {
     // The client abandons an attempt that takes too long, but does not cancel it. This timeout ends the attempt.
-    private static readonly TimeSpan s_wait = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_primaryTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
 
@@ -38,7 +38,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
 
     public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
     {
-        var node = await Source.PrimaryAsync(s_wait, cancellationToken).ConfigureAwait(false);
+        var node = await Source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
         var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
         if (address is not null)
         {

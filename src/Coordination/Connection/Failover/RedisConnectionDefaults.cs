@@ -17,7 +17,8 @@ public static class RedisConnectionDefaults
     public static void Apply(ConfigurationOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
-        var port = !string.IsNullOrEmpty(options.ServiceName) ? 26379 : options.Ssl ? 6380 : 6379;
+
+        var port = DefaultPortOf(options);
         for (var i = 0; i < options.EndPoints.Count; i++)
         {
             options.EndPoints[i] = NodeAddress.WithDefaultPort(options.EndPoints[i], port);
@@ -37,5 +38,15 @@ public static class RedisConnectionDefaults
         options.AllowAdmin = true;
         // Not every proxy supports RESP3.
         options.Protocol ??= RedisProtocol.Resp2;
+    }
+
+    private static int DefaultPortOf(ConfigurationOptions options)
+    {
+        if (!string.IsNullOrEmpty(options.ServiceName))
+        {
+            return 26379;
+        }
+
+        return options.Ssl ? 6380 : 6379;
     }
 }

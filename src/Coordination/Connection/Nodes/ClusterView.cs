@@ -9,23 +9,35 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeState> Nodes)
 {
     /// <summary>Gets the node that sent the report.</summary>
-    public ClusterNodeState Self => Nodes.First(n => n.IsSelf);
+    public ClusterNodeState Self => Nodes.First(node => node.IsSelf);
 
     /// <summary>Gets the number of slots whose primary has not failed.</summary>
-    public int ServedSlots => Nodes.Where(n => n is { IsPrimary: true, IsFailed: false }).Sum(n => n.Slots.Sum(r => r.Last - r.First + 1));
+    public int ServedSlots => Nodes
+        .Where(node => node.IsPrimary && !node.IsFailed)
+        .SelectMany(node => node.Slots)
+        .Sum(range => range.Last - range.First + 1);
 
     public static async Task<ClusterView> ReadAsync(NodeLink node, CancellationToken cancellationToken)
-        => Parse((string)(await node.ExecuteAsync(cancellationToken, "CLUSTER", "NODES").ConfigureAwait(false))!, node.Node);
+    {
+        var reply = await node.ExecuteAsync(cancellationToken, "CLUSTER", "NODES").ConfigureAwait(false);
+        return Parse((string)reply!, node.Node);
+    }
 
     /// <summary>Parses a reply to <c>CLUSTER NODES</c>.</summary>
     /// <param name="text">The reply.</param>
-    /// <param name="speaker">The address of the node that replied. The reply lacks this address if the node does not know it.</param>
+    /// <param name="reporter">The address of the node that replied. The reply lacks this address if the node does not know it.</param>
     /// <exception cref="FormatException">The reply is invalid.</exception>
-    public static ClusterView Parse(string text, EndPoint speaker)
+    public static ClusterView Parse(string text, EndPoint reporter)
     {
         ArgumentNullException.ThrowIfNull(text);
-        var nodes = text.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => ClusterNodeState.Parse(line, speaker)).ToList();
-        return new(nodes.Find(n => n.IsSelf)?.Id ?? throw new FormatException("The reply does not contain the node that sent it."), nodes);
+
+        var nodes = text
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(line => ClusterNodeState.Parse(line, reporter))
+            .ToList();
+        var self = nodes.Find(node => node.IsSelf)
+            ?? throw new FormatException("The reply does not contain the node that sent it.");
+        return new ClusterView(self.Id, nodes);
     }
 }
 
@@ -63,10 +75,10 @@ internal sealed record ClusterNodeState(
         _ => "",
     };
 
-    public bool Serves(int slot) => IsPrimary && Slots.Any(r => slot >= r.First && slot <= r.Last);
+    public bool Serves(int slot) => IsPrimary && Slots.Any(range => slot >= range.First && slot <= range.Last);
 
     /// <exception cref="FormatException">The line is invalid.</exception>
-    public static ClusterNodeState Parse(string line, EndPoint speaker)
+    public static ClusterNodeState Parse(string line, EndPoint reporter)
     {
         // The format is "ID HOST:PORT@BUS[,NAME] FLAGS PRIMARY PING PONG EPOCH LINK SLOT...". A slot is "1" or "1-5", or "[1->-ID]" during
         // its migration.
@@ -76,35 +88,66 @@ internal sealed record ClusterNodeState(
             throw new FormatException($"Invalid line in the reply to CLUSTER NODES: '{line}'.");
         }
         var flags = words[2].Split(',');
-        var names = words[1].Split(',');
-        var address = names[0].Split('@')[0];
-        var colon = address.LastIndexOf(':');
-        var node = colon < 0 ? null
-            : colon == 0 && Array.IndexOf(flags, "myself") >= 0 ? speaker
-            : NodeAddress.Parse(address[..colon], address[(colon + 1)..]);
-        // Newer versions may add further fields in the form KEY=VALUE.
-        if (node is IPEndPoint ip && names is [_, { Length: > 0 } name, ..] && !name.Contains('='))
-        {
-            node = new NamedEndPoint(ip.Address, ip.Port, name);
-        }
-        return new(words[0], node is IPEndPoint { Port: 0 } or DnsEndPoint { Port: 0 } ? null : node, flags,
-            words[3] == "-" ? null : words[3], epoch, [.. words.Skip(8).Where(w => w[0] != '[').Select(Range)])
+        var address = ParseAddress(words[1], flags.Contains("myself") ? reporter : null);
+        var primaryId = words[3] == "-" ? null : words[3];
+        var slotWords = words[8..];
+        var slots = slotWords
+            .Where(word => word[0] != '[')
+            .Select(ParseRange);
+        var movingSlots = slotWords
+            .Where(word => word.Contains("->-", StringComparison.Ordinal))
+            .Select(word => ParseSlot(word[1..].Split('-')[0]));
+
+        return new ClusterNodeState(words[0], address, flags, primaryId, epoch, [.. slots])
         {
             IsConnected = words[7] == "connected",
-            MovingSlots = [.. words.Skip(8).Where(w => w.Contains("->-", StringComparison.Ordinal)).Select(w => Slot(w[1..].Split('-')[0]))],
+            MovingSlots = [.. movingSlots],
         };
     }
 
-    private static (int First, int Last) Range(string text)
+    /// <param name="text">The address in the format <c>HOST:PORT@BUS[,NAME]</c>.</param>
+    /// <param name="ifHostIsMissing">The address to use if the text has no host.</param>
+    private static EndPoint? ParseAddress(string text, EndPoint? ifHostIsMissing)
     {
-        var dash = text.IndexOf('-', StringComparison.Ordinal);
-        var first = Slot(dash < 0 ? text : text[..dash]);
-        return (first, dash < 0 ? first : Slot(text[(dash + 1)..]));
+        var parts = text.Split(',');
+        var hostAndPort = parts[0].Split('@')[0];
+        var colon = hostAndPort.LastIndexOf(':');
+        if (colon < 0)
+        {
+            return null;
+        }
+
+        var node = colon == 0 ? ifHostIsMissing : NodeAddress.Parse(hostAndPort[..colon], hostAndPort[(colon + 1)..]);
+        if (node is IPEndPoint { Port: 0 } or DnsEndPoint { Port: 0 })
+        {
+            return null;
+        }
+
+        // Newer versions may add further fields in the form KEY=VALUE.
+        var name = parts.ElementAtOrDefault(1);
+        if (node is IPEndPoint ip && !string.IsNullOrEmpty(name) && !name.Contains('='))
+        {
+            return new NamedEndPoint(ip.Address, ip.Port, name);
+        }
+
+        return node;
     }
 
-    private static int Slot(string text)
-        => int.TryParse(text, CultureInfo.InvariantCulture, out var slot) && slot is >= 0 and < KeySlot.Count ? slot
-            : throw new FormatException($"Invalid slot '{text}'.");
+    private static (int First, int Last) ParseRange(string text)
+    {
+        var bounds = text.Split('-', 2);
+        return (ParseSlot(bounds[0]), ParseSlot(bounds[^1]));
+    }
+
+    private static int ParseSlot(string text)
+    {
+        if (!int.TryParse(text, CultureInfo.InvariantCulture, out var slot) || slot is < 0 or >= KeySlot.Count)
+        {
+            throw new FormatException($"Invalid slot '{text}'.");
+        }
+
+        return slot;
+    }
 
     private bool Has(string flag) => Array.IndexOf(Flags, flag) >= 0;
 }

@@ -12,7 +12,11 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
     private readonly ConfigurationOptions _source;
     private readonly bool _isForSentinel;
 
-    private CurrentCredentials(ConfigurationOptions source, bool isForSentinel) => (_source, _isForSentinel) = (source, isForSentinel);
+    private CurrentCredentials(ConfigurationOptions source, bool isForSentinel)
+    {
+        _source = source;
+        _isForSentinel = isForSentinel;
+    }
 
     public override string? User => _isForSentinel ? _source.SentinelUser : _source.User;
 
@@ -41,7 +45,10 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
 
     /// <summary>Makes the options use the credentials for Sentinels.</summary>
     public static void UseForSentinel(ConfigurationOptions options)
-        => Use(options, new CurrentCredentials((options.Defaults as CurrentCredentials)?._source ?? options.Clone(), isForSentinel: true));
+    {
+        var source = options.Defaults is CurrentCredentials current ? current._source : options.Clone();
+        Use(options, new CurrentCredentials(source, isForSentinel: true));
+    }
 
     public override bool GetDefaultSsl(EndPointCollection endPoints) => _source.Defaults.GetDefaultSsl(endPoints);
 
@@ -54,6 +61,9 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
     {
         options.Defaults = credentials;
         // Credentials in the options themselves would take precedence.
-        (options.User, options.Password, options.SentinelUser, options.SentinelPassword) = (null, null, null, null);
+        options.User = null;
+        options.Password = null;
+        options.SentinelUser = null;
+        options.SentinelPassword = null;
     }
 }

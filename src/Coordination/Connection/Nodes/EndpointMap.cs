@@ -31,7 +31,9 @@ internal sealed class EndpointMap : Tunnel
         var map = new Dictionary<EndPoint, EndPoint>();
         foreach (var entry in text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
-            if (entry.Split('=') is not [var from, var to] || !TryParse(from, out var address) || !TryParse(to, out var target)
+            if (entry.Split('=') is not [var from, var to]
+                || !TryParse(from, out var address)
+                || !TryParse(to, out var target)
                 || !map.TryAdd(address, target))
             {
                 throw new FormatException(

@@ -13,7 +13,7 @@ internal static class KeySlot
     /// <summary>The number of slots in every cluster.</summary>
     public const int Count = 16384;
 
-    private static readonly ushort[] s_table = Table();
+    private static readonly ushort[] s_table = CreateTable();
 
     /// <summary>Returns the slot of a key, starting at 0.</summary>
     public static int Of(RedisKey key) => Of((byte[]?)key);
@@ -22,7 +22,8 @@ internal static class KeySlot
     public static int Of(ReadOnlySpan<byte> key)
     {
         var open = key.IndexOf((byte)'{');
-        if (open >= 0 && key[(open + 1)..].IndexOf((byte)'}') is var length and > 0)
+        var length = open < 0 ? 0 : key[(open + 1)..].IndexOf((byte)'}');
+        if (length > 0)
         {
             key = key.Slice(open + 1, length);
         }
@@ -32,7 +33,8 @@ internal static class KeySlot
     /// <summary>Returns a key in one of the wanted slots.</summary>
     /// <param name="isWanted">A function that returns true for each wanted slot. There must be at least one.</param>
     public static string AnyKey(Func<int, bool> isWanted)
-        => Enumerable.Range(0, int.MaxValue).Select(i => i.ToString(CultureInfo.InvariantCulture))
+        => Enumerable.Range(0, int.MaxValue)
+            .Select(number => number.ToString(CultureInfo.InvariantCulture))
             .First(key => isWanted(Of((RedisKey)key)));
 
     /// <summary>Returns the CRC16 checksum with polynomial 0x1021 and initial value 0, not reflected.</summary>
@@ -46,7 +48,7 @@ internal static class KeySlot
         return (ushort)crc;
     }
 
-    private static ushort[] Table()
+    private static ushort[] CreateTable()
     {
         var table = new ushort[256];
         for (var i = 0; i < table.Length; i++)

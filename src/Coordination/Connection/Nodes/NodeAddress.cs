@@ -14,9 +14,19 @@ internal static class NodeAddress
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
 
     public static EndPoint? Parse(string? host, string? port)
-        => string.IsNullOrEmpty(host) || !ushort.TryParse(port, out var number) ? null
-            : IPAddress.TryParse(host, out var address) ? new IPEndPoint(address, number)
-            : new DnsEndPoint(host, number);
+    {
+        if (string.IsNullOrEmpty(host) || !ushort.TryParse(port, out var number))
+        {
+            return null;
+        }
+
+        if (IPAddress.TryParse(host, out var address))
+        {
+            return new IPEndPoint(address, number);
+        }
+
+        return new DnsEndPoint(host, number);
+    }
 
     public static (string Host, int Port) HostAndPort(EndPoint node) => node switch
     {
@@ -39,7 +49,12 @@ internal static class NodeAddress
     /// </summary>
     public static async ValueTask<EndPoint?> ResolveAsync(EndPoint node, Tunnel? tunnel, CancellationToken cancellationToken)
     {
-        var target = tunnel is null ? node : await tunnel.GetSocketConnectEndpointAsync(node, cancellationToken).ConfigureAwait(false);
+        var target = node;
+        if (tunnel is not null)
+        {
+            target = await tunnel.GetSocketConnectEndpointAsync(node, cancellationToken).ConfigureAwait(false);
+        }
+
         return target is null ? null : await ResolveAsync(target, cancellationToken).ConfigureAwait(false);
     }
 
@@ -61,10 +76,14 @@ internal static class NodeAddress
                 return new IPEndPoint(named.Address, named.Port);
             }
         }
-        return node is DnsEndPoint name
-            ? await FindListeningAsync(await Dns.GetHostAddressesAsync(name.Host, name.AddressFamily, cancellationToken)
-                .ConfigureAwait(false), name.Port, cancellationToken).ConfigureAwait(false)
-            : node;
+        if (node is not DnsEndPoint name)
+        {
+            return node;
+        }
+
+        var addresses = await Dns.GetHostAddressesAsync(name.Host, name.AddressFamily, cancellationToken)
+            .ConfigureAwait(false);
+        return await FindListeningAsync(addresses, name.Port, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -78,8 +97,8 @@ internal static class NodeAddress
             using var attempts = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             attempts.CancelAfter(s_timeout);
             var token = attempts.Token;
-            await foreach (var attempt in Task.WhenEach(addresses.Select(a => TryConnectAsync(new IPEndPoint(a, port), token)))
-                .ConfigureAwait(false))
+            var connects = addresses.Select(address => TryConnectAsync(new IPEndPoint(address, port), token));
+            await foreach (var attempt in Task.WhenEach(connects).ConfigureAwait(false))
             {
                 if (await attempt.ConfigureAwait(false) is { } listening)
                 {

@@ -26,38 +26,55 @@ internal sealed class NodeFields
     /// <summary>
     /// Gets a primary's replicas, from fields such as <c>slave0:ip=127.0.0.1,port=6380,state=online,offset=1234,lag=0</c>.
     /// </summary>
-    public IEnumerable<NodeFields> Replicas
-        => _fields.Where(f => f.Key.StartsWith("slave", StringComparison.Ordinal) && f.Value.StartsWith("ip=", StringComparison.Ordinal))
-            .Select(f => new NodeFields(Pairs(f.Value.Split(','), '=')));
+    public IEnumerable<NodeFields> Replicas => _fields
+        .Where(entry => entry.Key.StartsWith("slave", StringComparison.Ordinal))
+        .Where(entry => entry.Value.StartsWith("ip=", StringComparison.Ordinal))
+        .Select(entry => new NodeFields(Pairs(entry.Value.Split(','), '=')));
 
     /// <exception cref="IOException">The reply does not contain this field.</exception>
     public string this[string name] => Find(name) ?? throw new IOException($"The node's reply does not contain '{name}'.");
 
     /// <summary>Parses a reply to <c>INFO</c>. Modules can repeat a field; only its first occurrence is used.</summary>
-    public static NodeFields OfInfo(string info) => new(Pairs(info.Split("\r\n"), ':').DistinctBy(field => field.Key));
+    public static NodeFields OfInfo(string info)
+    {
+        var fields = Pairs(info.Split("\r\n"), ':');
+        return new NodeFields(fields.DistinctBy(field => field.Key));
+    }
 
     /// <summary>Parses a Sentinel's reply, in which names and values alternate.</summary>
     /// <exception cref="IOException">The reply has another format.</exception>
     public static NodeFields OfReply(object? reply)
-        => reply is object?[] texts && texts.Length % 2 == 0 && texts.All(t => t is string)
-            ? new(texts.Cast<string>().Chunk(2).Select(pair => KeyValuePair.Create(pair[0], pair[1])))
-            : throw new IOException("The node's reply does not consist of names and values.");
+    {
+        if (reply is not object?[] items || items.Length % 2 != 0 || !items.All(item => item is string))
+        {
+            throw new IOException("The node's reply does not consist of names and values.");
+        }
+
+        var pairs = items.Cast<string>().Chunk(2);
+        return new NodeFields(pairs.Select(pair => KeyValuePair.Create(pair[0], pair[1])));
+    }
 
     /// <summary>Returns the value of a field; null if the field is missing.</summary>
     public string? Find(string name) => _fields.GetValueOrDefault(name);
 
     /// <exception cref="IOException">The field is missing, or its value is not a number.</exception>
-    public long Number(string name) => FindNumber(name) ?? throw new IOException(
-        $"The value of '{name}' in the node's reply is not a number.");
+    public long Number(string name)
+        => FindNumber(name) ?? throw new IOException($"The value of '{name}' in the node's reply is not a number.");
 
     /// <summary>Returns the value of a field; null if the field is missing or its value is not a number.</summary>
     public long? FindNumber(string name) => long.TryParse(Find(name), CultureInfo.InvariantCulture, out var number) ? number : null;
 
     /// <summary>Returns the value of a field in seconds; null if the field is missing or its value is not a valid duration.</summary>
     public TimeSpan? FindSeconds(string name)
-        => FindNumber(name) is { } seconds and >= 0 and < long.MaxValue / TimeSpan.TicksPerSecond ? TimeSpan.FromSeconds(seconds) : null;
+    {
+        const long MaxSeconds = long.MaxValue / TimeSpan.TicksPerSecond;
+        var seconds = FindNumber(name);
+        return seconds is >= 0 and < MaxSeconds ? TimeSpan.FromSeconds(seconds.Value) : null;
+    }
 
     private static IEnumerable<KeyValuePair<string, string>> Pairs(string[] texts, char separator)
-        => texts.Select(text => text.Split(separator, 2)).Where(pair => pair.Length == 2)
+        => texts
+            .Select(text => text.Split(separator, 2))
+            .Where(pair => pair.Length == 2)
             .Select(pair => KeyValuePair.Create(pair[0], pair[1]));
 }

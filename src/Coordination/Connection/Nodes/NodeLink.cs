@@ -22,9 +22,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     private const int KeepAliveSeconds = 10;
 
     // DiagnoseAsync uses a shorter timeout than commands do, so it has finished by the time a waiting command fails.
-    private static readonly TimeSpan s_check = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_diagnosisTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly SemaphoreSlim _commandLock = new(1);
     private RespStream? _stream;
 
     // The address of the latest connection attempt, for error messages.
@@ -48,7 +48,7 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public static async Task<Exception?> DiagnoseAsync(ConfigurationOptions options, EndPoint node, CancellationToken cancellationToken)
     {
-        var link = new NodeLink(node, reachedAt: null, options, s_check);
+        var link = new NodeLink(node, reachedAt: null, options, s_diagnosisTimeout);
         await using var linkScope = link.ConfigureAwait(false);
         try
         {
@@ -69,7 +69,10 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     /// <summary>Sends a command and returns its reply: a string, a number, an array of replies, or null.</summary>
     /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
-        => (await PipelineAsync(cancellationToken, command).ConfigureAwait(false))[0];
+    {
+        var replies = await PipelineAsync(cancellationToken, command).ConfigureAwait(false);
+        return replies[0];
+    }
 
     /// <summary>
     /// Sends commands and returns their replies. Never sends a command twice: if the connection was lost, this call fails, and the next
@@ -80,7 +83,7 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     /// <exception cref="TimeoutException">The node did not reply in time.</exception>
     public async Task<IReadOnlyList<object?>> PipelineAsync(CancellationToken cancellationToken, params object[][] commands)
     {
-        await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
+        await _commandLock.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {
             var stream = _stream ??= await OpenAsync(cancellationToken).ConfigureAwait(false);
@@ -93,7 +96,7 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
         finally
         {
-            _turn.Release();
+            _commandLock.Release();
         }
     }
 
@@ -138,34 +141,62 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         var timeout = NodeTls.ConnectTimeout(options, bound);
         deadline.CancelAfter(timeout);
         var tunnel = reachedAt is null ? options.Tunnel : null;
-        var socket = node is UnixDomainSocketEndPoint ? new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
-            : TcpSocket();
+        var socket = CreateSocket();
         var isInHandshake = false;
         try
         {
-            var address = _address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false)
+            var address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false)
                 ?? node;
+            _address = address;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
             await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
-            var tunneled = tunnel is null ? null
-                : await tunnel.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token).ConfigureAwait(false);
-            var stream = tunneled ?? new NetworkStream(socket, ownsSocket: true);
-            isInHandshake = options.Ssl;
-            return options.Ssl ? await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false) : stream;
+
+            Stream? stream = null;
+            if (tunnel is not null)
+            {
+                stream = await tunnel.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token)
+                    .ConfigureAwait(false);
+            }
+
+            stream ??= new NetworkStream(socket, ownsSocket: true);
+            if (!options.Ssl)
+            {
+                return stream;
+            }
+
+            isInHandshake = true;
+            return await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false);
         }
         catch (Exception e)
         {
             socket.Dispose();
-            var cause = !isInHandshake || cancellationToken.IsCancellationRequested ? null
-                : e is not OperationCanceledException ? TlsFailure.Explain(e)
-                : $"the server did not answer the TLS handshake within {timeout.TotalMilliseconds:0} ms: "
-                    + "it is frozen, or uses plain text on this port";
-            throw cause is null ? Translated(e, timeout, cancellationToken) : new TlsMismatchException(_address, cause, e);
+            if (isInHandshake && !cancellationToken.IsCancellationRequested && ExplainHandshake(e, timeout) is { } cause)
+            {
+                throw new TlsMismatchException(_address, cause, e);
+            }
+
+            throw Translate(e, timeout, cancellationToken);
         }
     }
 
-    private static Socket TcpSocket()
+    private static string? ExplainHandshake(Exception failure, TimeSpan timeout)
     {
+        if (failure is not OperationCanceledException)
+        {
+            return TlsFailure.Explain(failure);
+        }
+
+        return $"the server did not answer the TLS handshake within {timeout.TotalMilliseconds:0} ms: "
+            + "it is frozen, or uses plain text on this port";
+    }
+
+    private Socket CreateSocket()
+    {
+        if (node is UnixDomainSocketEndPoint)
+        {
+            return new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        }
+
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has restarted.
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
@@ -182,7 +213,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
         try
         {
-            object[] login = options.User is { Length: > 0 } user ? ["AUTH", Utf8(user), Utf8(password)] : ["AUTH", Utf8(password)];
+            object[] login = options.User is { Length: > 0 } user
+                ? ["AUTH", Utf8(user), Utf8(password)]
+                : ["AUTH", Utf8(password)];
             await ExchangeAsync(stream, [login], cancellationToken).ConfigureAwait(false);
         }
         catch (RedisServerException rejection)
@@ -214,17 +247,19 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         catch (IOException e) when (stream.Position == 0)
         {
             // With TLS 1.3, a server rejects a missing client certificate only after the handshake.
-            throw new TlsMismatchException(_address, TlsFailure.Explain(e) ?? "the server closed the connection without an answer: "
-                + (options.Ssl ? "if it requires a client certificate, set sslCertificateFile and sslKeyFile"
-                    : "if it expects TLS, the connection string needs ssl=true"), e);
+            var advice = options.Ssl
+                ? "if it requires a client certificate, set sslCertificateFile and sslKeyFile"
+                : "if it expects TLS, the connection string needs ssl=true";
+            var cause = TlsFailure.Explain(e) ?? $"the server closed the connection without an answer: {advice}";
+            throw new TlsMismatchException(_address, cause, e);
         }
         catch (Exception e)
         {
-            throw Translated(e, bound, cancellationToken);
+            throw Translate(e, bound, cancellationToken);
         }
     }
 
-    private Exception Translated(Exception e, TimeSpan timeout, CancellationToken cancellationToken) => e switch
+    private Exception Translate(Exception e, TimeSpan timeout, CancellationToken cancellationToken) => e switch
     {
         OperationCanceledException when cancellationToken.IsCancellationRequested => e,
         OperationCanceledException =>

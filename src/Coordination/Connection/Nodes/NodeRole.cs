@@ -11,11 +11,22 @@ internal sealed record NodeRole(bool IsPrimary, bool IsLinked, long Offset, IRea
 {
     /// <exception cref="IOException">The node cannot be reached, or it is not a server.</exception>
     public static async Task<NodeRole> ReadAsync(NodeLink server, CancellationToken cancellationToken = default)
-        => await server.ExecuteAsync(cancellationToken, "ROLE").ConfigureAwait(false) switch
+    {
+        var reply = await server.ExecuteAsync(cancellationToken, "ROLE").ConfigureAwait(false) as object?[];
+        if (reply is ["master", long primaryOffset, object?[] replicas])
         {
-            object?[] and ["master", long offset, object?[] replicas] => new(true, false, offset,
-                [.. replicas.OfType<object?[]>().Select(r => NodeAddress.Parse(r[0] as string, r[1] as string)).OfType<EndPoint>()]),
-            object?[] and ["slave", _, _, var link, long offset] => new(false, link is "connected", offset, []),
-            _ => throw new IOException($"{server.Name} is neither a primary nor a replica."),
-        };
+            var addresses = replicas
+                .OfType<object?[]>()
+                .Select(replica => NodeAddress.Parse(replica[0] as string, replica[1] as string))
+                .OfType<EndPoint>();
+            return new NodeRole(IsPrimary: true, IsLinked: false, primaryOffset, [.. addresses]);
+        }
+
+        if (reply is ["slave", _, _, var linkState, long replicaOffset])
+        {
+            return new NodeRole(IsPrimary: false, IsLinked: linkState is "connected", replicaOffset, Replicas: []);
+        }
+
+        throw new IOException($"{server.Name} is neither a primary nor a replica.");
+    }
 }

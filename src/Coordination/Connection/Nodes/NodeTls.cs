@@ -27,9 +27,9 @@ internal static class NodeTls
     /// </summary>
     public static string? ConfiguredHost(ConfigurationOptions options)
     {
-        var said = options.Clone();
-        said.EndPoints.Clear();
-        return said.SslHost;
+        var withoutEndPoints = options.Clone();
+        withoutEndPoints.EndPoints.Clear();
+        return withoutEndPoints.SslHost;
     }
 
     /// <summary>Returns the TLS settings for a connection to a node whose certificate must name <paramref name="host"/>.</summary>
@@ -78,9 +78,20 @@ internal static class NodeTls
         }
         var link = new NodeLink(seed, reachedAt: null, options, TimeSpan.FromMilliseconds(options.AsyncTimeout));
         await using var linkScope = link.ConfigureAwait(false);
-        if (await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false) is [string nodes]
-            && ClusterView.Parse(nodes, seed).Self.Address is { } announced
-            && await NodeLink.DiagnoseAsync(options, announced, cancellationToken).ConfigureAwait(false) is TlsMismatchException)
+        var replies = await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false);
+        if (replies is not [string nodes])
+        {
+            return;
+        }
+
+        var announced = ClusterView.Parse(nodes, seed).Self.Address;
+        if (announced is null)
+        {
+            return;
+        }
+
+        var error = await NodeLink.DiagnoseAsync(options, announced, cancellationToken).ConfigureAwait(false);
+        if (error is TlsMismatchException)
         {
             options.SslHost = seed.Host;
         }
@@ -98,8 +109,8 @@ internal static class NodeTls
         var tls = new SslStream(stream);
         try
         {
-            await tls.AuthenticateAsClientAsync(OptionsFor(options, ConfiguredHost(options) ?? HostOf(node)), cancellationToken)
-                .ConfigureAwait(false);
+            var host = ConfiguredHost(options) ?? HostOf(node);
+            await tls.AuthenticateAsClientAsync(OptionsFor(options, host), cancellationToken).ConfigureAwait(false);
             return tls;
         }
         catch

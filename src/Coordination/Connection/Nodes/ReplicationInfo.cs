@@ -19,16 +19,19 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
     long SecondOffset, IReadOnlyList<ReplicaInfo> Replicas, TimeSpan? SilentFor)
 {
     /// <summary>Gets the replicas that are in sync.</summary>
-    public IReadOnlyList<ReplicaInfo> InSync { get; } = [.. Replicas.Where(r => r.IsOnline)];
+    public IReadOnlyList<ReplicaInfo> InSync { get; } = [.. Replicas.Where(replica => replica.IsOnline)];
 
     /// <summary>Gets the number of bytes that the slowest replica in sync has not acknowledged yet.</summary>
-    public long LagBytes => InSync.Select(r => r.LagBytes).DefaultIfEmpty().Max();
+    public long LagBytes => InSync.Select(replica => replica.LagBytes).DefaultIfEmpty().Max();
 
     /// <summary>Gets the longest time since the last acknowledgement of a replica in sync.</summary>
-    public TimeSpan Lag => InSync.Select(r => r.Lag).DefaultIfEmpty().Max();
+    public TimeSpan Lag => InSync.Select(replica => replica.Lag).DefaultIfEmpty().Max();
 
     public static async Task<ReplicationInfo> ReadAsync(NodeLink server, CancellationToken cancellationToken)
-        => Parse((string)(await server.ExecuteAsync(cancellationToken, "INFO", "replication").ConfigureAwait(false))!);
+    {
+        var reply = await server.ExecuteAsync(cancellationToken, "INFO", "replication").ConfigureAwait(false);
+        return Parse((string)reply!);
+    }
 
     /// <summary>Parses a reply to <c>INFO</c>. Missing fields get neutral values, because managed services leave out many.</summary>
     public static ReplicationInfo Parse(string text) => Parse(NodeFields.OfInfo(text));
@@ -40,21 +43,22 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
         // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the offset of its
         // backlog.
         var offset = info.FindNumber("slave_repl_offset") ?? info.FindNumber("master_repl_offset") ?? 0;
+        var primary = isPrimary ? null : NodeAddress.Parse(info.Find("master_host"), info.Find("master_port"));
+
+        // If the connection is down, Redis reports how long it has been down, but not when the last data arrived.
+        var silentFor = info.FindSeconds("master_link_down_since_seconds")
+            ?? info.FindSeconds("master_last_io_seconds_ago");
+
         return new ReplicationInfo(
             isPrimary,
-            isPrimary ? null : NodeAddress.Parse(info.Find("master_host"), info.Find("master_port")),
-            isPrimary || info.Find("master_link_status") == "up",
-            info.Find("master_replid") ?? "", info.Find("master_replid2") ?? "", offset, info.FindNumber("second_repl_offset") ?? -1,
-            [.. info.Replicas.Select(ReplicaOf)],
-            // If the connection is down, Redis reports how long it has been down, but not when the last data arrived.
-            info.FindSeconds("master_link_down_since_seconds") ?? info.FindSeconds("master_last_io_seconds_ago"));
-
-        ReplicaInfo ReplicaOf(NodeFields replica)
-        {
-            var acknowledged = replica.FindNumber("offset") ?? 0;
-            return new(replica.Address, replica.Find("state") == "online", acknowledged, Math.Max(0, offset - acknowledged),
-                replica.FindSeconds("lag") ?? TimeSpan.Zero);
-        }
+            primary,
+            IsLinked: isPrimary || info.Find("master_link_status") == "up",
+            Id: info.Find("master_replid") ?? "",
+            SecondId: info.Find("master_replid2") ?? "",
+            offset,
+            SecondOffset: info.FindNumber("second_repl_offset") ?? -1,
+            Replicas: [.. info.Replicas.Select(replica => ParseReplica(replica, offset))],
+            silentFor);
     }
 
     /// <summary>
@@ -76,6 +80,17 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
             }
         }
         return best;
+    }
+
+    private static ReplicaInfo ParseReplica(NodeFields replica, long primaryOffset)
+    {
+        var acknowledged = replica.FindNumber("offset") ?? 0;
+        return new ReplicaInfo(
+            replica.Address,
+            IsOnline: replica.Find("state") == "online",
+            Offset: acknowledged,
+            LagBytes: Math.Max(0, primaryOffset - acknowledged),
+            Lag: replica.FindSeconds("lag") ?? TimeSpan.Zero);
     }
 
     private IEnumerable<(string Id, long Limit)> History()

@@ -31,9 +31,12 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         var request = new StringBuilder();
         foreach (var command in commands)
         {
-            var parts = command.Select(p => Convert.ToString(p, CultureInfo.InvariantCulture)!).ToList();
-            request.Append(CultureInfo.InvariantCulture, $"*{parts.Count}\r\n");
-            parts.ForEach(p => request.Append(CultureInfo.InvariantCulture, $"${p.Length}\r\n").Append(p).Append("\r\n"));
+            request.Append(CultureInfo.InvariantCulture, $"*{command.Length}\r\n");
+            foreach (var part in command)
+            {
+                var text = Convert.ToString(part, CultureInfo.InvariantCulture)!;
+                request.Append(CultureInfo.InvariantCulture, $"${text.Length}\r\n{text}\r\n");
+            }
         }
         await stream.WriteAsync(Bytes.GetBytes(request.ToString()), cancellationToken).ConfigureAwait(false);
     }
@@ -86,7 +89,12 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
                 error ??= e;
             }
         }
-        return error is null ? [.. items] : throw error;
+        if (error is not null)
+        {
+            throw error;
+        }
+
+        return [.. items];
     }
 
     /// <summary>Reads the next non-empty line.</summary>
@@ -134,11 +142,17 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         var text = new StringBuilder();
         while (text.Length < length)
         {
-            text.Append(Bytes.GetString((await ReadPartAsync(length - text.Length, cancellationToken).ConfigureAwait(false)).Span));
+            var part = await ReadPartAsync(length - text.Length, cancellationToken).ConfigureAwait(false);
+            text.Append(Bytes.GetString(part.Span));
         }
-        return await ReadByteAsync(cancellationToken).ConfigureAwait(false) == '\r' && await ReadByteAsync(cancellationToken)
-            .ConfigureAwait(false) == '\n' ? text.ToString()
-            : throw new IOException("Not a Redis reply: a string is longer than its announced length.");
+
+        if (await ReadByteAsync(cancellationToken).ConfigureAwait(false) != '\r'
+            || await ReadByteAsync(cancellationToken).ConfigureAwait(false) != '\n')
+        {
+            throw new IOException("Not a Redis reply: a string is longer than its announced length.");
+        }
+
+        return text.ToString();
     }
 
     private async ValueTask<byte> ReadByteAsync(CancellationToken cancellationToken)

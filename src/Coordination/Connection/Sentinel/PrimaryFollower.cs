@@ -34,21 +34,21 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// <summary>The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.</summary>
     internal const string SwitchoverKey = "redis:switchover";
 
-    private static readonly TimeSpan s_ask = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_probe = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan s_promotion = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan s_promotionLook = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan s_settled = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_probeTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_promotionTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_promotionPollInterval = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(10);
 
     private readonly ILogger<PrimaryFollower> _logger;
     private readonly BackgroundWork _watching;
-    private readonly SemaphoreSlim _deciding = new(1);
-    private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _links = new();
+    private readonly SemaphoreSlim _switchLock = new(1);
+    private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _monitors = new();
     private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
     private readonly ConcurrentDictionary<EndPoint, long> _announced = new();
     private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
     private readonly Lock _lock = new();
-    private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _primaryKnown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PromotableReplicas _promotable;
     private readonly SentinelRoster _roster = new();
     private ConfigurationOptions? _options;
@@ -57,7 +57,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private volatile string? _refusal;
     private volatile bool _isStandby;
     private long _epoch = -1;
-    private long _began;
+    private long _startedAt;
 
     public PrimaryFollower(ILogger<PrimaryFollower> logger, TimeProvider clock)
     {
@@ -116,14 +116,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _watching.DisposeAsync().ConfigureAwait(false);
-        await Task.WhenAll(_links.Values.Select(l => l.DisposeAsync().AsTask())).ConfigureAwait(false);
+        await Task.WhenAll(_monitors.Values.Select(monitor => monitor.DisposeAsync().AsTask())).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
     public async Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
     {
         _watching.Start();
-        await _known.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
+        await _primaryKnown.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
         return Route.Primary!;
     }
 
@@ -146,9 +146,14 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     public bool? HasQuorum()
     {
         var views = RecentViews().ToList();
-        var replicas = views.SelectMany(v => v.Replicas).ToList();
-        return views.Count == 0 ? null
-            : views.Exists(v => v.Obstacle is null) && (replicas.Count == 0 || replicas.Exists(r => !r.IsExcluded));
+        if (views.Count == 0)
+        {
+            return null;
+        }
+
+        var replicas = views.SelectMany(view => view.Replicas).ToList();
+        var areAllExcluded = replicas.Count > 0 && replicas.TrueForAll(replica => replica.IsExcluded);
+        return !areAllExcluded && views.Exists(view => view.Obstacle is null);
     }
 
     /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
@@ -163,7 +168,10 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     {
         lock (_lock)
         {
-            _epoch = isActive ? -1 : _epoch;
+            if (isActive)
+            {
+                _epoch = -1;
+            }
         }
         _isStandby = !isActive;
         if (!isActive)
@@ -205,68 +213,110 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probe);
+    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probeTimeout);
 
     private async Task<bool> IsPrimaryAsync(NodeLink probe)
-        => (await NodeRole.ReadAsync(probe, _watching.Stopping).ConfigureAwait(false)).IsPrimary;
+    {
+        var role = await NodeRole.ReadAsync(probe, _watching.Stopping).ConfigureAwait(false);
+        return role.IsPrimary;
+    }
 
     private Task WatchAsync(CancellationToken stopping)
     {
-        _began = Route.Clock.GetTimestamp();
-        return Loop.EveryAsync(s_ask, Route.Clock, async () =>
+        _startedAt = Route.Clock.GetTimestamp();
+        return Loop.EveryAsync(
+            s_pollInterval,
+            Route.Clock,
+            () => PollAllAsync(stopping),
+            e => _logger.LogDebug(e, "Could not query the Sentinels. This will be retried."),
+            stopping,
+            startNow: true);
+    }
+
+    private async Task PollAllAsync(CancellationToken stopping)
+    {
+        var sentinels = _options!.EndPoints
+            .Concat(_roster.Unreachable)
+            .Concat(_announced.Keys)
+            .Union(_monitors.Keys);
+
+        // Query the Sentinels in parallel, so that a frozen one does not delay the others.
+        await Task.WhenAll(sentinels.Select(sentinel => PollAsync(sentinel, stopping))).ConfigureAwait(false);
+        await RemoveStaleSentinelsAsync().ConfigureAwait(false);
+    }
+
+    private async Task PollAsync(EndPoint sentinel, CancellationToken stopping)
+    {
+        if (!_monitors.TryGetValue(sentinel, out var monitor))
         {
-            // Query the Sentinels in parallel, so that a frozen one does not delay the others.
-            var nodes = _options!.EndPoints.Concat(_roster.Unreachable).Concat(_announced.Keys).Union(_links.Keys);
-            await Task.WhenAll(nodes.Select(async sentinel =>
-            {
-                if (!_links.TryGetValue(sentinel, out var link))
-                {
-                    link = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
-                    _links[sentinel] = link;
-                    _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
-                }
-                await RefreshAsync(link, stopping).ConfigureAwait(false);
-            })).ConfigureAwait(false);
-            await RemoveStaleSentinelsAsync().ConfigureAwait(false);
-        }, e => _logger.LogDebug(e, "Could not query the Sentinels. This will be retried."), stopping, startNow: true);
+            monitor = new SentinelMonitor(_options!, sentinel, _service, Route.Clock, OnSentinelMessage);
+            _monitors[sentinel] = monitor;
+            _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
+        }
+
+        await RefreshAsync(monitor, stopping).ConfigureAwait(false);
     }
 
     private async Task RemoveStaleSentinelsAsync()
     {
-        foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_began)))
+        foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_startedAt)))
         {
             _promotable.RemoveSentinel(id);
             _logger.LogInformation(
                 "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. It is no longer counted.", id);
         }
-        foreach (var (node, _) in _announced.Where(a => Route.Clock.GetElapsedTime(a.Value) > SentinelRoster.AbsenceTimeout).ToList())
+        foreach (var (node, announcedAt) in _announced)
         {
-            _announced.TryRemove(node, out _);
-        }
-        foreach (var node in _links.Keys.Except(_options!.EndPoints).Except(_announced.Keys).Where(n => !_roster.IsKnown(n)).ToList())
-        {
-            if (_links.TryRemove(node, out var link))
+            if (Route.Clock.GetElapsedTime(announcedAt) > SentinelRoster.AbsenceTimeout)
             {
-                await link.DisposeAsync().ConfigureAwait(false);
+                _announced.TryRemove(node, out _);
+            }
+        }
+
+        var stale = _monitors.Keys
+            .Except(_options!.EndPoints)
+            .Except(_announced.Keys)
+            .Where(node => !_roster.IsKnown(node))
+            .ToList();
+        foreach (var node in stale)
+        {
+            if (_monitors.TryRemove(node, out var monitor))
+            {
+                await monitor.DisposeAsync().ConfigureAwait(false);
             }
         }
     }
 
-    private void OnSentinelMessage(SentinelMonitor link, string channel, string message)
+    /// <summary>Returns the name of the service that a Sentinel's message is about.</summary>
+    private static string ServiceOf(string channel, string[] words)
+    {
+        // "NAME old-ip old-port new-ip new-port"
+        if (channel == "+switch-master")
+        {
+            return words[0];
+        }
+
+        // "slave id ip port @ NAME ip port"
+        var separator = Array.IndexOf(words, "@");
+        if (separator >= 0 && separator + 1 < words.Length)
+        {
+            return words[separator + 1];
+        }
+
+        // "master NAME ip port"
+        return words.Length > 1 ? words[1] : "";
+    }
+
+    private void OnSentinelMessage(SentinelMonitor monitor, string channel, string message)
     {
         var words = message.Split(' ');
-        // A message has one of these formats: "master NAME ip port", "slave id ip port @ NAME ip port", "NAME old-ip old-port new-ip
-        // new-port".
-        var at = Array.IndexOf(words, "@");
-        var about = channel == "+switch-master" ? words[0] : at >= 0 && at + 1 < words.Length ? words[at + 1] : words.Length > 1 ? words[1]
-            : "";
-        if (about != _service)
+        if (ServiceOf(channel, words) != _service)
         {
             return;
         }
         if (words[0] == "master" || channel is "+switch-master" or "+promoted-slave" or "+selected-slave")
         {
-            Route.Observer.OnSentinelMessage(link.Node, channel);
+            Route.Observer.OnSentinelMessage(monitor.Node, channel);
         }
         switch (channel)
         {
@@ -288,7 +338,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             case "-sdown" when words[0] == "slave":
             // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
             case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
-                _ = RefreshAsync(link, _watching.Stopping);
+                _ = RefreshAsync(monitor, _watching.Stopping);
                 break;
         }
     }
@@ -300,12 +350,13 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             return;
         }
-        var began = Route.Clock.GetTimestamp();
+        var start = Route.Clock.GetTimestamp();
         var probe = ProbeOf(candidate);
         await using var probeScope = probe.ConfigureAwait(false);
         try
         {
-            while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary)
+            while (Route.Clock.GetElapsedTime(start) < s_promotionTimeout
+                && !candidate.Equals(Route.Primary)
                 && !_watching.Stopping.IsCancellationRequested)
             {
                 try
@@ -320,7 +371,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     // A replica closes all connections when it is promoted. The next attempt reconnects.
                 }
-                await Task.Delay(s_promotionLook, Route.Clock, _watching.Stopping).ConfigureAwait(false);
+                await Task.Delay(s_promotionPollInterval, Route.Clock, _watching.Stopping).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)
@@ -333,21 +384,22 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private async Task RefreshAsync(SentinelMonitor link, CancellationToken stopping)
+    private async Task RefreshAsync(SentinelMonitor monitor, CancellationToken stopping)
     {
-        if (await link.RefreshAsync().ConfigureAwait(false) is { } view && !stopping.IsCancellationRequested)
+        var view = await monitor.RefreshAsync().ConfigureAwait(false);
+        if (view is not null && !stopping.IsCancellationRequested)
         {
-            _refusedBy.TryRemove(link.Node, out _);
+            _refusedBy.TryRemove(monitor.Node, out _);
             _promotable.Apply(view);
             await FollowIfNewerAsync(view).ConfigureAwait(false);
         }
-        else if (link.Refusal is { } refusal)
+        else if (monitor.Refusal is { } refusal)
         {
-            ReportRefusal(link.Node, refusal);
+            ReportRefusal(monitor.Node, refusal);
         }
         else
         {
-            _ = FindTlsMismatchAsync(link.Node);
+            _ = FindTlsMismatchAsync(monitor.Node);
         }
     }
 
@@ -357,19 +409,25 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// </summary>
     private async Task FindTlsMismatchAsync(EndPoint node)
     {
-        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
-        if (Route.Primary is null && await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping)
-            .ConfigureAwait(false) is TlsMismatchException mismatch
-            && Route.Primary is null)
+        if (Route.Primary is not null)
         {
-            ReportRefusal(node, mismatch);
+            return;
+        }
+
+        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
+        var error = await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping).ConfigureAwait(false);
+        if (error is TlsMismatchException && Route.Primary is null)
+        {
+            ReportRefusal(node, error);
         }
     }
 
     /// <summary>Logs a node's error only if it has changed, because every poll fails with the same error.</summary>
     private void ReportRefusal(EndPoint node, Exception refusal)
     {
-        var text = refusal is RedisServerException ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'" : refusal.Message;
+        var text = refusal is RedisServerException
+            ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'"
+            : refusal.Message;
         if (PermissionDenied.Is(refusal))
         {
             text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, see docs/security.md";
@@ -435,23 +493,34 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             if (Route.Primary is null)
             {
                 // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and has outdated data.
-                return (views.Count > _options!.EndPoints.Count / 2 || Route.Clock.GetElapsedTime(_began) > s_ask)
-                    && view.Epoch >= views.Max(v => v.Epoch);
+                var hasMajority = views.Count > _options!.EndPoints.Count / 2;
+                var hasWaited = Route.Clock.GetElapsedTime(_startedAt) > s_pollInterval;
+                return (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
             }
             if (view.Epoch > _epoch)
             {
                 return true;
             }
-            return force = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _began)) > s_settled
-                && views.Count(v => v.Primary.Equals(view.Primary)) >= _roster.Majority;
+            var hasSettled = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _startedAt)) > s_settlePeriod;
+            var agreeing = views.Count(other => other.Primary.Equals(view.Primary));
+            force = hasSettled && agreeing >= _roster.Majority;
+            return force;
         }
     }
 
-    private IEnumerable<SentinelView> RecentViews() => RecentAnswers().Select(a => a.View).DistinctBy(v => v.Id);
+    private IEnumerable<SentinelView> RecentViews()
+        => RecentAnswers().Select(answer => answer.View).DistinctBy(view => view.Id);
 
     private IEnumerable<(EndPoint At, SentinelView View)> RecentAnswers()
-        => _links.Values.Select(l => (l.Node, l.View)).Where(l => l.View is { } view && Route.Clock.GetElapsedTime(view.At) < 3 * s_ask)
-        .Select(l => (l.Node, l.View!));
+    {
+        foreach (var monitor in _monitors.Values)
+        {
+            if (monitor.View is { } view && Route.Clock.GetElapsedTime(view.At) < 3 * s_pollInterval)
+            {
+                yield return (monitor.Node, view);
+            }
+        }
+    }
 
     /// <summary>Switches to another primary.</summary>
     /// <param name="node">The node, which has confirmed that it is a primary.</param>
@@ -460,7 +529,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// <param name="force">true to switch even if the epoch is not newer.</param>
     private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
     {
-        await _deciding.WaitAsync(_watching.Stopping).ConfigureAwait(false);
+        await _switchLock.WaitAsync(_watching.Stopping).ConfigureAwait(false);
         try
         {
             var former = Route.Primary;
@@ -481,18 +550,18 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 Route.Follow(node, planned: false);
                 FailoverMetrics.Begin();
-                _known.TrySetResult();
+                _primaryKnown.TrySetResult();
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var planned = ((string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
-                == EndPointCollection.ToString(former);
+            var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false);
+            var planned = switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);
         }
         finally
         {
-            _deciding.Release();
+            _switchLock.Release();
         }
     }
 }

@@ -17,10 +17,10 @@ namespace AspireRedis.Coordination.Connection;
 /// </remarks>
 internal sealed class PromotableReplicas(TimeProvider clock)
 {
-    private static readonly TimeSpan s_fresh = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<(string Sentinel, EndPoint Primary), (IReadOnlyList<SentinelReplicaView> Replicas, long At)> _seen = [];
+    private readonly Dictionary<ReportKey, Report> _reports = [];
     private int _version;
 
     /// <summary>Adds a Sentinel's report.</summary>
@@ -28,54 +28,34 @@ internal sealed class PromotableReplicas(TimeProvider clock)
     {
         lock (_lock)
         {
-            var key = (view.Id, view.Primary);
+            var key = new ReportKey(view.Id, view.Primary);
             var replicas = view.Replicas;
             if (view.Flags != "master")
             {
                 // A failover may be imminent. An excluded replica may have become promotable without this Sentinel noticing.
-                replicas = [.. replicas.Select(r => r with { IsExcluded = false })];
-                if (_seen.TryGetValue(key, out var before))
+                replicas = [.. replicas.Select(replica => replica with { IsExcluded = false })];
+                if (_reports.TryGetValue(key, out var before))
                 {
                     // A Sentinel that considers the primary down may also be wrong about a replica that it considers down. That replica
                     // could still be promoted, so the previous report counts too. If both reports agree on a replica, keep the older
                     // entry, which is less likely to exclude the replica.
-                    replicas = [.. before.Replicas.Where(r => !r.IsExcluded).Concat(replicas)
-                        .DistinctBy(r => (r.Name, r.IsInSync, r.IsOutOfSync))];
+                    var combined = before.Replicas.Where(replica => !replica.IsExcluded).Concat(replicas);
+                    replicas = [.. combined.DistinctBy(replica => (replica.Name, replica.IsInSync, replica.IsOutOfSync))];
                 }
             }
-            _seen[key] = (replicas, clock.GetTimestamp());
+            _reports[key] = new Report(replicas, clock.GetTimestamp());
             _version++;
         }
     }
 
     /// <summary>Removes the reports from a Sentinel that no longer belongs to the deployment.</summary>
-    public void RemoveSentinel(string sentinel)
-    {
-        lock (_lock)
-        {
-            foreach (var key in _seen.Keys.Where(k => k.Sentinel == sentinel).ToList())
-            {
-                _seen.Remove(key);
-            }
-            _version++;
-        }
-    }
+    public void RemoveSentinel(string sentinel) => RemoveReports(key => key.Sentinel == sentinel);
 
     /// <summary>
     /// Removes old reports about a node that has become the primary again. The replicas in these reports may not have reconnected to the
     /// node yet.
     /// </summary>
-    public void Reset(EndPoint primary)
-    {
-        lock (_lock)
-        {
-            foreach (var key in _seen.Keys.Where(k => k.Primary.Equals(primary)).ToList())
-            {
-                _seen.Remove(key);
-            }
-            _version++;
-        }
-    }
+    public void Reset(EndPoint primary) => RemoveReports(key => key.Primary.Equals(primary));
 
     /// <summary>Returns how many replicas could be promoted.</summary>
     /// <remarks>
@@ -91,24 +71,82 @@ internal sealed class PromotableReplicas(TimeProvider clock)
     {
         lock (_lock)
         {
-            var seen = _seen.Where(s => s.Key.Primary.Equals(primary)).Select(s => s.Value).ToList();
-            var fresh = seen.FindAll(s => clock.GetElapsedTime(s.At) < s_fresh);
-            var suffice = fresh.Count >= majority;
+            var reports = _reports
+                .Where(entry => entry.Key.Primary.Equals(primary))
+                .Select(entry => entry.Value)
+                .ToList();
+            var fresh = reports.FindAll(report => clock.GetElapsedTime(report.At) < s_maxReportAge);
+            var validUntil = long.MaxValue;
+            if (fresh.Count >= majority)
+            {
+                reports = fresh;
+                validUntil = FirstExpiryOf(fresh);
+            }
+
             // Combine the reports, because a Sentinel may not know every replica.
-            var all = (suffice ? fresh : seen).SelectMany(s => s.Replicas).ToList();
-            var listed = all.FindAll(r => !r.IsExcluded);
+            var all = reports.SelectMany(report => report.Replicas).ToList();
+            var listed = all.FindAll(replica => !replica.IsExcluded);
             var counted = listed
-                .Where(r => r.IsInSync || (followers.TryGetValue(r.Name, out var at) && !(r.IsOutOfSync && r.AskedAt > at)))
-                .Select(r => r.Name).ToHashSet(StringComparer.Ordinal);
-            return new PromotableCount(
-                counted.Count,
-                listed.TrueForAll(r => counted.Contains(r.Name) && followers.ContainsKey(r.Name)),
-                suffice && fresh.Count > 0 ? fresh.Min(s => s.At) + (long)(s_fresh.TotalSeconds * clock.TimestampFrequency) : long.MaxValue,
-                majority, _version, [.. all.Where(r => r.IsExcluded).Select(r => r.Name).Except(listed.Select(r => r.Name))]);
+                .Where(replica => IsPromotable(replica, followers))
+                .Select(replica => replica.Name)
+                .ToHashSet(StringComparer.Ordinal);
+            var excluded = all
+                .Where(replica => replica.IsExcluded)
+                .Select(replica => replica.Name)
+                .Except(listed.Select(replica => replica.Name));
+
+            var isComplete = listed.TrueForAll(replica => counted.Contains(replica.Name) && followers.ContainsKey(replica.Name));
+            return new PromotableCount(counted.Count, isComplete, validUntil, majority, _version, [.. excluded]);
         }
     }
 
     /// <summary>Returns true if a count is still valid: no report has arrived since, and none has expired.</summary>
     public bool IsCurrent(in PromotableCount count, int majority)
-        => count.Version == Volatile.Read(ref _version) && count.Majority == majority && clock.GetTimestamp() < count.ValidUntil;
+        => count.Version == Volatile.Read(ref _version)
+            && count.Majority == majority
+            && clock.GetTimestamp() < count.ValidUntil;
+
+    private static bool IsPromotable(SentinelReplicaView replica, IReadOnlyDictionary<string, long> followers)
+    {
+        if (replica.IsInSync)
+        {
+            return true;
+        }
+
+        if (!followers.TryGetValue(replica.Name, out var seenAt))
+        {
+            return false;
+        }
+
+        var hasDisconnectedSince = replica.IsOutOfSync && replica.AskedAt > seenAt;
+        return !hasDisconnectedSince;
+    }
+
+    private long FirstExpiryOf(List<Report> reports)
+    {
+        if (reports.Count == 0)
+        {
+            return long.MaxValue;
+        }
+
+        var maxAge = (long)(s_maxReportAge.TotalSeconds * clock.TimestampFrequency);
+        return reports.Min(report => report.At) + maxAge;
+    }
+
+    private void RemoveReports(Func<ReportKey, bool> predicate)
+    {
+        lock (_lock)
+        {
+            foreach (var key in _reports.Keys.Where(predicate).ToList())
+            {
+                _reports.Remove(key);
+            }
+
+            _version++;
+        }
+    }
+
+    private readonly record struct ReportKey(string Sentinel, EndPoint Primary);
+
+    private readonly record struct Report(IReadOnlyList<SentinelReplicaView> Replicas, long At);
 }

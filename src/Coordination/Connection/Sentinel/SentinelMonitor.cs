@@ -7,8 +7,8 @@ namespace AspireRedis.Coordination.Connection;
 /// <summary>Keeps the last report of one Sentinel, and receives its messages. Safe for concurrent use.</summary>
 internal sealed class SentinelMonitor : IAsyncDisposable
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_reconnect = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_reconnectDelay = TimeSpan.FromMilliseconds(500);
 
     private readonly TimeProvider _clock;
     private readonly string _service;
@@ -24,8 +24,9 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     {
         var own = options.Clone();
         CurrentCredentials.UseForSentinel(own);
-        Link = new NodeLink(node, reachedAt: null, own, s_bound);
-        (_service, _clock) = (service, clock);
+        Link = new NodeLink(node, reachedAt: null, own, s_replyTimeout);
+        _service = service;
+        _clock = clock;
         _listening = new(this, stopping => onMessage is null ? Task.CompletedTask : ListenAsync(onMessage, stopping));
         _listening.Start();
     }
@@ -45,11 +46,13 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     {
         try
         {
-            (View, Refusal) = (await SentinelView.ReadAsync(Link, _service, _clock, _listening.Stopping).ConfigureAwait(false), null);
+            View = await SentinelView.ReadAsync(Link, _service, _clock, _listening.Stopping).ConfigureAwait(false);
+            Refusal = null;
         }
         catch (Exception e) when (_listening.Stopping.IsCancellationRequested || e.IsRedisError())
         {
-            (View, Refusal) = (null, e as RedisServerException);
+            View = null;
+            Refusal = e as RedisServerException;
         }
         return View;
     }
@@ -62,18 +65,21 @@ internal sealed class SentinelMonitor : IAsyncDisposable
 
     /// <remarks>Failures are ignored. <see cref="RefreshAsync"/> reports them, and its reports replace the missed messages.</remarks>
     private Task ListenAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
-        => Loop.KeepRunningAsync(s_reconnect, _clock, async () =>
+        => Loop.KeepRunningAsync(s_reconnectDelay, _clock, () => ReceiveAsync(onMessage, stopping), static _ => { }, stopping);
+
+    private async Task ReceiveAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
+    {
+        var stream = await Link.OpenAsync(stopping).ConfigureAwait(false);
+        await using var streamScope = stream.ConfigureAwait(false);
+        await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
+
+        while (true)
         {
-            var stream = await Link.OpenAsync(stopping).ConfigureAwait(false);
-            await using var streamScope = stream.ConfigureAwait(false);
-            await stream.WriteAsync(stopping, ["PSUBSCRIBE", "*"]).ConfigureAwait(false);
-            while (true)
+            var reply = await stream.ReadAsync(stopping).ConfigureAwait(false);
+            if (reply is object?[] and ["pmessage", _, string channel, string text])
             {
-                var reply = await stream.ReadAsync(stopping).ConfigureAwait(false);
-                if (reply is object?[] and ["pmessage", _, string channel, string text])
-                {
-                    onMessage(this, channel, text);
-                }
+                onMessage(this, channel, text);
             }
-        }, static _ => { }, stopping);
+        }
+    }
 }

@@ -28,10 +28,10 @@ internal sealed class SentinelRoster
     public int Majority => _majority;
 
     /// <summary>Gets the addresses of the Sentinels that did not answer.</summary>
-    public IEnumerable<EndPoint> Unreachable => _known.Values.Where(e => !e.Answers).SelectMany(e => e.EndPoints);
+    public IEnumerable<EndPoint> Unreachable => _known.Values.Where(entry => !entry.Answers).SelectMany(entry => entry.EndPoints);
 
     /// <summary>Returns true if the address may belong to one of the deployment's Sentinels.</summary>
-    public bool IsKnown(EndPoint node) => _known.Values.Any(e => e.EndPoints.Contains(node));
+    public bool IsKnown(EndPoint node) => _known.Values.Any(entry => entry.EndPoints.Contains(node));
 
     /// <summary>Updates the list of Sentinels.</summary>
     /// <param name="answers">The recent reports, with the address of each Sentinel.</param>
@@ -44,11 +44,25 @@ internal sealed class SentinelRoster
             // No Sentinel answered. The cause may be this process's own network, so keep the list unchanged.
             return [];
         }
-        var views = answers.Select(a => a.View).DistinctBy(v => v.Id).ToList();
+        var views = answers
+            .Select(answer => answer.View)
+            .DistinctBy(view => view.Id)
+            .ToList();
+        ApplyAnswers(answers);
+        var listed = ApplyListings(views);
+        var removed = RemoveAbsent(listed, now);
+
+        // The majority is never below the quorum, because a Sentinel that has lost its configuration file knows no other Sentinels.
+        _majority = Math.Max((_known.Count / 2) + 1, views.Max(view => view.Quorum));
+        return removed;
+    }
+
+    private void ApplyAnswers(IReadOnlyCollection<(EndPoint At, SentinelView View)> answers)
+    {
         // If another Sentinel now answers at an address, remove the address from the previous Sentinel.
         foreach (var (at, view) in answers)
         {
-            foreach (var (_, former) in _known.Where(k => k.Key != view.Id))
+            foreach (var (_, former) in _known.Where(known => known.Key != view.Id))
             {
                 former.EndPoints.Remove(at);
             }
@@ -63,39 +77,57 @@ internal sealed class SentinelRoster
             entry.Answers = true;
             entry.EndPoints.Add(at);
         }
+    }
+
+    /// <summary>Adds the Sentinels that the others list, and returns their IDs.</summary>
+    private HashSet<string> ApplyListings(List<SentinelView> views)
+    {
         // A Sentinel is listed if at least half of the answering Sentinels know it. Counting one too many is safer than counting one too
         // few.
-        var named = views.SelectMany(v => v.Others.DistinctBy(o => o.Id)).GroupBy(o => o.Id, StringComparer.Ordinal)
-            .Where(g => 2 * g.Count() >= views.Count).ToDictionary(g => g.Key, g => g.Select(o => o.Node), StringComparer.Ordinal);
-        foreach (var (id, nodes) in named)
+        var listings = views
+            .SelectMany(view => view.Others.DistinctBy(other => other.Id))
+            .GroupBy(other => other.Id, other => other.Node, StringComparer.Ordinal)
+            .Where(nodes => 2 * nodes.Count() >= views.Count);
+
+        var listed = new HashSet<string>(StringComparer.Ordinal);
+        foreach (var nodes in listings)
         {
-            var entry = GetOrAdd(id);
+            var entry = GetOrAdd(nodes.Key);
             if (!entry.Answers)
             {
                 entry.EndPoints.Clear();
             }
+
             entry.EndPoints.UnionWith(nodes);
+            listed.Add(nodes.Key);
         }
-        var gone = new List<string>();
+
+        return listed;
+    }
+
+    private List<string> RemoveAbsent(HashSet<string> listed, TimeSpan now)
+    {
+        var removed = new List<string>();
         foreach (var (id, entry) in _known)
         {
-            entry.AbsentSince = entry.Answers || named.ContainsKey(id) ? null : entry.AbsentSince ?? now;
+            var isPresent = entry.Answers || listed.Contains(id);
+            entry.AbsentSince = isPresent ? null : entry.AbsentSince ?? now;
             if (entry.EndPoints.Count == 0 || now - entry.AbsentSince >= AbsenceTimeout)
             {
-                gone.Add(id);
+                _known.Remove(id);
+                removed.Add(id);
             }
         }
-        gone.ForEach(id => _known.Remove(id));
-        // The majority is never below the quorum, because a Sentinel that has lost its configuration file knows no other Sentinels.
-        _majority = Math.Max((_known.Count / 2) + 1, views.Max(v => v.Quorum));
-        return gone;
+
+        return removed;
     }
 
     private Entry GetOrAdd(string id)
     {
         if (!_known.TryGetValue(id, out var entry))
         {
-            _known[id] = entry = new Entry();
+            entry = new Entry();
+            _known[id] = entry;
         }
         return entry;
     }

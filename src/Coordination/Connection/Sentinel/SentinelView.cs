@@ -31,25 +31,19 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
     public static async Task<SentinelView> ReadAsync(
         NodeLink sentinel, string service, TimeProvider clock, CancellationToken cancellationToken)
     {
-        string? obstacle;
-        try
-        {
-            var checks = await sentinel.PipelineAsync(cancellationToken, ["SENTINEL", "CKQUORUM", service], ["INFO", "sentinel"])
-                .ConfigureAwait(false);
-            obstacle = NodeFields.OfInfo((string)checks[1]!).Find("sentinel_tilt") == "1"
-                ? "it is in TILT mode for 30 s, because it was paused or its clock jumped" : null;
-        }
-        catch (RedisServerException e)
-        {
-            obstacle = e.Message;
-        }
+        var obstacle = await ReadObstacleAsync(sentinel, service, cancellationToken).ConfigureAwait(false);
+
         // Request the ID each time, because another Sentinel may now use this address.
         // Request the address last. If the primary changes in the meantime, the report contains the new address with the old epoch.
         // The follower then ignores the report until the next poll. In the reverse order, the report would contain the old address
         // with the new epoch, and the follower would accept it.
-        var replies = await sentinel.PipelineAsync(cancellationToken, ["SENTINEL", "MYID"], ["SENTINEL", "MASTER", service],
-            ["SENTINEL", "REPLICAS", service], ["SENTINEL", "SENTINELS", service], ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service])
-            .ConfigureAwait(false);
+        var replies = await sentinel.PipelineAsync(
+            cancellationToken,
+            ["SENTINEL", "MYID"],
+            ["SENTINEL", "MASTER", service],
+            ["SENTINEL", "REPLICAS", service],
+            ["SENTINEL", "SENTINELS", service],
+            ["SENTINEL", "GET-MASTER-ADDR-BY-NAME", service]).ConfigureAwait(false);
         return Of(replies, clock) with { Obstacle = obstacle };
     }
 
@@ -60,38 +54,68 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
     public static SentinelView Of(IReadOnlyList<object?> replies, TimeProvider clock)
     {
-        if (replies is not [string id, var state, object?[] ofReplicas, object?[] ofOthers, object?[] and [string host, string port]]
+        if (replies is not [string id, var state, object?[] replicaReplies, object?[] sentinelReplies, object?[] and [string host, string port]]
             || NodeAddress.Parse(host, port) is not { } primary)
         {
             throw new IOException("The Sentinel's replies have an unknown format.");
         }
         var master = NodeFields.OfReply(state);
-        var (replicas, others) = (Array.ConvertAll(ofReplicas, NodeFields.OfReply), Array.ConvertAll(ofOthers, NodeFields.OfReply));
-        return new SentinelView(id, primary, master.Number("config-epoch"), master["flags"], (int)master.Number("quorum"), Up(replicas, clock),
-            [.. others.Where(s => s.Address is not null).Select(s => (s["runid"], s.Address!))], clock.GetTimestamp())
+        var replicas = Array.ConvertAll(replicaReplies, NodeFields.OfReply);
+        var others = Array.ConvertAll(sentinelReplies, NodeFields.OfReply);
+        var liveReplicas = replicas
+            .Where(replica => !IsDown(replica))
+            .Select(replica => ParseReplica(replica, clock));
+        var otherSentinels = others
+            .Where(other => other.Address is not null)
+            .Select(other => (other["runid"], other.Address!));
+
+        return new SentinelView(
+            id,
+            primary,
+            master.Number("config-epoch"),
+            master["flags"],
+            (int)master.Number("quorum"),
+            [.. liveReplicas],
+            [.. otherSentinels],
+            clock.GetTimestamp())
         {
             Listed = [.. replicas.Concat(others).Select(node => (node.Address, node["flags"]))],
             DownAfter = TimeSpan.FromMilliseconds((int)master.Number("down-after-milliseconds")),
         };
     }
 
-    private static List<SentinelReplicaView> Up(NodeFields[] replicas, TimeProvider clock)
+    private static async Task<string?> ReadObstacleAsync(NodeLink sentinel, string service, CancellationToken cancellationToken)
     {
-        var up = new List<SentinelReplicaView>();
-        foreach (var fields in replicas)
+        try
         {
-            if (fields["flags"].Split(',').Any(f => f is "s_down" or "o_down" or "disconnected"))
-            {
-                continue;
-            }
-            // A former primary may be available again but not demoted yet. It does not replicate, so it cannot acknowledge writes.
-            var isReplica = fields.Find("role-reported") == "slave";
-            var isLinked = fields.Find("master-link-status") == "ok";
-            up.Add(new(fields["name"], isReplica && isLinked, isReplica && !isLinked,
-                clock.GetTimestamp() - ((fields.FindNumber("info-refresh") ?? 0) * clock.TimestampFrequency / 1000),
-                fields.FindNumber("slave-priority") == 0));
+            var checks = await sentinel
+                .PipelineAsync(cancellationToken, ["SENTINEL", "CKQUORUM", service], ["INFO", "sentinel"])
+                .ConfigureAwait(false);
+            var isInTiltMode = NodeFields.OfInfo((string)checks[1]!).Find("sentinel_tilt") == "1";
+            return isInTiltMode ? "it is in TILT mode for 30 s, because it was paused or its clock jumped" : null;
         }
-        return up;
+        catch (RedisServerException e)
+        {
+            return e.Message;
+        }
+    }
+
+    private static bool IsDown(NodeFields node)
+        => node["flags"].Split(',').Any(flag => flag is "s_down" or "o_down" or "disconnected");
+
+    private static SentinelReplicaView ParseReplica(NodeFields fields, TimeProvider clock)
+    {
+        // A former primary may be available again but not demoted yet. It does not replicate, so it cannot acknowledge writes.
+        var isReplica = fields.Find("role-reported") == "slave";
+        var isLinked = fields.Find("master-link-status") == "ok";
+        var ageMilliseconds = fields.FindNumber("info-refresh") ?? 0;
+
+        return new SentinelReplicaView(
+            fields["name"],
+            IsInSync: isReplica && isLinked,
+            IsOutOfSync: isReplica && !isLinked,
+            AskedAt: clock.GetTimestamp() - (ageMilliseconds * clock.TimestampFrequency / 1000),
+            IsExcluded: fields.FindNumber("slave-priority") == 0);
     }
 }
 
