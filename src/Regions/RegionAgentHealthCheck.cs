@@ -15,8 +15,8 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
         var data = new Dictionary<string, object>
         {
             ["region"] = options.Name,
-            ["working"] = agent.IsWorking ? "true" : "false",
-            ["active"] = agent.IsActive ? "true" : "false",
+            ["working"] = Format(agent.IsWorking),
+            ["active"] = Format(agent.IsActive),
         };
         if (agent.LagBytes is { } bytes)
         {
@@ -42,4 +42,6 @@ internal sealed class RegionAgentHealthCheck(RegionAgent agent, RegionOptions op
 
         return Task.FromResult(HealthCheckResult.Healthy(description, data));
     }
+
+    private static string Format(bool value) => value ? "true" : "false";
 }

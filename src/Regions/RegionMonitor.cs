@@ -235,12 +235,13 @@ public sealed class RegionMonitor : IWriteGuardProvider, IHostedService, IAsyncD
         // such a permit invalid.
         var isActive = permit?.Region == Region && permit?.Epoch >= last?.Epoch;
         var primaries = servers.FindAll(s => s.IsPrimary && s.Current == permit);
+        var primary = primaries.Count == 1 ? primaries[0].Node : null;
         return new RegionState(Region, isActive, last?.Region, last?.Epoch ?? 0, IsReached: true)
         {
             // Measures from the start of the query, so that the permit never appears to be valid for too long.
             ActiveUntil = isActive ? queriedAt + (source!.TtlMilliseconds * Stopwatch.Frequency / 1000) : 0,
             QueriedAt = queriedAt,
-            Primary = primaries is [var only] ? only.Node : null,
+            Primary = primary,
         };
     }
 

@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class CommitQueue : IAsyncDisposable
 {
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RedisPrimary _primary;
     private readonly DurableWriterOptions _options;
@@ -29,11 +29,17 @@ internal sealed class CommitQueue : IAsyncDisposable
     public CommitQueue(
         RedisPrimary primary, DurableWriterOptions options, CancellationToken stopped, Func<RedisKey, CommitQueue>? queueOf = null)
     {
-        (_primary, _options, _stopped, _queueOf) = (primary, options, stopped, queueOf);
+        _primary = primary;
+        _options = options;
+        _stopped = stopped;
+        _queueOf = queueOf;
         // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously, so an idle
         // queue sends a write on the caller's thread.
-        _queue = Channel.CreateBounded<DurableWrite>(
-            new BoundedChannelOptions(options.MaxBatch * 16) { SingleReader = true, AllowSynchronousContinuations = true });
+        _queue = Channel.CreateBounded<DurableWrite>(new BoundedChannelOptions(options.MaxBatch * 16)
+        {
+            SingleReader = true,
+            AllowSynchronousContinuations = true,
+        });
         _sending = Background.Start(SendAsync);
     }
 
@@ -62,37 +68,55 @@ internal sealed class CommitQueue : IAsyncDisposable
     {
         while (_group.Count > 0 || await _queue.Reader.WaitToReadAsync(CancellationToken.None).ConfigureAwait(false))
         {
-            // The group may still contain writes that must be retried. They stay in front of the new ones.
-            while (_group.Count < _options.MaxBatch && _queue.Reader.TryRead(out var write))
-            {
-                if (write.Age < _options.RetryTimeout + _options.AcknowledgeTimeout)
-                {
-                    _group.Add(write);
-                }
-                else
-                {
-                    write.Fail(new RedisUnavailableException(new TimeoutException("The write waited too long behind other writes.")));
-                }
-            }
+            FillGroup();
             try
             {
                 _stopped.ThrowIfCancellationRequested();
                 await CommitAsync().ConfigureAwait(false);
                 if (_group.Count > 0)
                 {
-                    await Task.Delay(s_pause, _primary.Clock, _stopped).ConfigureAwait(false);
+                    await Task.Delay(s_retryInterval, _primary.Clock, _stopped).ConfigureAwait(false);
                     _group.RemoveAll(TryMoveToOtherShard);
                 }
             }
             catch (Exception e)
             {
                 // The loop must continue after any error. Otherwise, later writes would wait forever.
-                _group.ForEach(w => w.Fail(_stopped.IsCancellationRequested ? new ObjectDisposedException(nameof(DurableWriter))
-                    : new RedisOutcomeUnknownException(e)));
-                _group.Clear();
+                FailGroup(e);
             }
         }
+
         await DisconnectAsync().ConfigureAwait(false);
+    }
+
+    private void FillGroup()
+    {
+        // The group may still contain writes that must be retried. They stay in front of the new ones.
+        while (_group.Count < _options.MaxBatch && _queue.Reader.TryRead(out var write))
+        {
+            if (write.Age < _options.RetryTimeout + _options.AcknowledgeTimeout)
+            {
+                _group.Add(write);
+            }
+            else
+            {
+                var timeout = new TimeoutException("The write waited too long behind other writes.");
+                write.Fail(new RedisUnavailableException(timeout));
+            }
+        }
+    }
+
+    private void FailGroup(Exception cause)
+    {
+        foreach (var write in _group)
+        {
+            Exception failure = _stopped.IsCancellationRequested
+                ? new ObjectDisposedException(nameof(DurableWriter))
+                : new RedisOutcomeUnknownException(cause);
+            write.Fail(failure);
+        }
+
+        _group.Clear();
     }
 
     /// <summary>Moves a write to another shard's queue if its slot has moved to that shard.</summary>
@@ -110,7 +134,7 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// <summary>Sends the group and waits for the replicas. Writes that must be retried stay in the group.</summary>
     private async Task CommitAsync()
     {
-        _group.RemoveAll(static w => w.IsCancelled);
+        _group.RemoveAll(static write => write.IsCancelled);
         if (_group.Count == 0)
         {
             return;
@@ -119,9 +143,16 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             var connection = await ConnectAsync(_options.RetryTimeout - _group[0].Age).ConfigureAwait(false);
             // Connecting can take as long as a failover or a switchover, and callers may have cancelled in the meantime.
-            _group.RemoveAll(static w => w.IsCancelled);
+            _group.RemoveAll(static write => write.IsCancelled);
             await RefuseUnsupportedAsync(connection).ConfigureAwait(false);
-            if (_group.Count == 0 || await new CommitRound(_primary, connection, _options, _group).RunAsync().ConfigureAwait(false))
+            if (_group.Count == 0)
+            {
+                return;
+            }
+
+            var round = new CommitRound(_primary, connection, _options, _group);
+            var isReusable = await round.RunAsync().ConfigureAwait(false);
+            if (isReusable)
             {
                 return;
             }
@@ -130,12 +161,12 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             _primary.ReportFailure(e);
             // The group has not been sent yet.
-            _group.RemoveAll(w => w.TryFail(e, _primary.Route, _options.RetryTimeout));
+            _group.RemoveAll(write => write.TryFail(e, _primary.Route, _options.RetryTimeout));
         }
         await DisconnectAsync().ConfigureAwait(false);
     }
 
-    private async ValueTask<CommitConnection> ConnectAsync(TimeSpan bound)
+    private async ValueTask<CommitConnection> ConnectAsync(TimeSpan timeout)
     {
         if (_primary.Route?.DedicatedGate is { } gate)
         {
@@ -148,10 +179,10 @@ internal sealed class CommitQueue : IAsyncDisposable
         }
         if (_connection is null)
         {
-            var hasRole = (await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false)).HasRole;
-            var opened = await _primary.OpenDedicatedAsync("durable-writer", 2 * _options.AcknowledgeTimeout, bound, _stopped)
+            var capabilities = await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false);
+            var opened = await _primary.OpenDedicatedAsync("durable-writer", 2 * _options.AcknowledgeTimeout, timeout, _stopped)
                 .ConfigureAwait(false);
-            _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, hasRole));
+            _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, capabilities.HasRole));
         }
         return _connection;
     }
@@ -171,7 +202,7 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// </summary>
     private ReplicaAckPolicy AckPolicyOf(EndPoint node, bool hasRole)
     {
-        if (_ackPolicy?.Node.Equals(node) != true)
+        if (_ackPolicy is null || !_ackPolicy.Node.Equals(node))
         {
             _ackPolicy = new ReplicaAckPolicy(_primary.Source, node, _primary.Clock) { HasRole = hasRole };
         }
@@ -185,7 +216,11 @@ internal sealed class CommitQueue : IAsyncDisposable
     {
         if (_group.Exists(NeedsFsync) && await connection.MissingForFsyncAsync().ConfigureAwait(false) is { } missing)
         {
-            _group.FindAll(NeedsFsync).ForEach(w => w.Fail(new DurabilityNotSupportedException(Durability.Fsync, missing)));
+            foreach (var write in _group.Where(NeedsFsync))
+            {
+                write.Fail(new DurabilityNotSupportedException(Durability.Fsync, missing));
+            }
+
             _group.RemoveAll(NeedsFsync);
         }
 

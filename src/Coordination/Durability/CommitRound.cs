@@ -15,10 +15,10 @@ namespace AspireRedis.Coordination;
 internal sealed class CommitRound(
     RedisPrimary primary, CommitConnection connection, DurableWriterOptions options, List<DurableWrite> writes)
 {
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly bool _fsync = writes.Exists(w => w.Durability == Durability.Fsync);
-    private readonly bool _inherits = writes.Exists(w => w.Inherited is not null);
+    private readonly bool _fsync = writes.Exists(write => write.Durability == Durability.Fsync);
+    private readonly bool _inherits = writes.Exists(write => write.Inherited is not null);
 
     /// <summary>Sends the writes. Writes that must be retried stay in the list.</summary>
     /// <returns>false if the connection cannot be reused.</returns>
@@ -48,7 +48,7 @@ internal sealed class CommitRound(
 
     private async Task<bool> RunAsync(Task<RedisResult>[] replies, int required, Task<PrimaryRole?>? role)
     {
-        if (writes.Exists(static w => w.WasRefused))
+        if (writes.Exists(static write => write.WasRefused))
         {
             // If the server refuses these writes again, WAIT would have nothing to wait for, and would block the connection until its
             // timeout.
@@ -62,14 +62,20 @@ internal sealed class CommitRound(
         var acknowledging = WaitAsync(required);
         await Task.WhenAll((Task[])replies).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var resent = false;
-        if (!Array.TrueForAll(replies, static r => r.IsCompletedSuccessfully))
+        if (!Array.TrueForAll(replies, static reply => reply.IsCompletedSuccessfully))
         {
             resent = await ResendUnknownAsync(replies).ConfigureAwait(false);
             if (!await AnyAppliedAsync(replies).ConfigureAwait(false))
             {
                 // No write was applied, so the replicas have nothing to acknowledge. The connection can be reused when WAIT has ended.
-                return await CompleteAsync(replies, default).ConfigureAwait(false) && (await acknowledging
-                    .ConfigureAwait(false)).Failure is null;
+                var isUsable = await CompleteAsync(replies, default).ConfigureAwait(false);
+                if (!isUsable)
+                {
+                    return false;
+                }
+
+                var unused = await acknowledging.ConfigureAwait(false);
+                return unused.Failure is null;
             }
         }
         var acknowledgement = await acknowledging.ConfigureAwait(false);
@@ -92,9 +98,14 @@ internal sealed class CommitRound(
         }
         if (acknowledgement.IsEnough && (_inherits || connection.AckPolicy.HasExcludedReplicas))
         {
-            acknowledgement = await VerifyReplicasAsync(
-                acknowledgement, resent || role is null ? null : (await role.ConfigureAwait(false))?.Offset)
-                .ConfigureAwait(false);
+            // The reply to ROLE covers the writes only if none was sent again after it.
+            PrimaryRole? afterWrites = null;
+            if (role is not null && !resent)
+            {
+                afterWrites = await role.ConfigureAwait(false);
+            }
+
+            acknowledgement = await VerifyReplicasAsync(acknowledgement, afterWrites?.Offset).ConfigureAwait(false);
         }
         if (!acknowledgement.IsEnough)
         {
@@ -117,7 +128,7 @@ internal sealed class CommitRound(
     /// <returns>The reply to <c>WAIT</c> if the required replicas have the writes; otherwise, a failure.</returns>
     private async Task<Acknowledgement> VerifyReplicasAsync(Acknowledgement acknowledgement, long? written)
     {
-        var began = primary.Clock.GetTimestamp();
+        var start = primary.Clock.GetTimestamp();
         for (var isFirst = true; ; isFirst = false)
         {
             var role = await connection.RefreshReplicasAsync().ConfigureAwait(false);
@@ -128,7 +139,7 @@ internal sealed class CommitRound(
             {
                 return acknowledgement;
             }
-            if (primary.Clock.GetElapsedTime(began) > options.AcknowledgeTimeout)
+            if (primary.Clock.GetElapsedTime(start) > options.AcknowledgeTimeout)
             {
                 return new Acknowledgement(Math.Max(required, 1), count, OnDisk: false);
             }
@@ -136,8 +147,8 @@ internal sealed class CommitRound(
             // enough replicas are already known to have the writes. Therefore, ask for one replica more. Since Redis 7.2, WAIT also
             // ignores writes from other connections, and can still return too early. Therefore, all later calls ask for more replicas than
             // there are.
-            var more = await connection.WaitAsync(
-                1 + (role?.Replicas.Count(f => !isFirst || f.Offset >= written) ?? 0), s_look, fsync: false).ConfigureAwait(false);
+            var known = role?.Replicas.Count(replica => !isFirst || replica.Offset >= written) ?? 0;
+            var more = await connection.WaitAsync(known + 1, s_pollInterval, fsync: false).ConfigureAwait(false);
             if (more.Failure is not null)
             {
                 return more;
@@ -202,30 +213,32 @@ internal sealed class CommitRound(
     {
         var usable = acknowledgement.Failure is null;
         var successor = await FindSuccessorAsync(acknowledgement).ConfigureAwait(false);
-        var left = new List<DurableWrite>();
+        var retries = new List<DurableWrite>();
         for (var i = 0; i < replies.Length; i++)
         {
             // Exclude writes at level Fsync. The new primary cannot tell whether writes from another connection are on disk.
             if (successor is not null && replies[i].IsCompletedSuccessfully && writes[i].Durability != Durability.Fsync)
             {
                 writes[i].Inherited = (successor, await replies[i].ConfigureAwait(false));
-                left.Add(writes[i]);
+                retries.Add(writes[i]);
                 continue;
             }
-            if (await CompleteAsync(writes[i], replies[i], acknowledgement).ConfigureAwait(false) is { } failure)
+            var failure = await CompleteAsync(writes[i], replies[i], acknowledgement).ConfigureAwait(false);
+            if (failure is not null)
             {
                 primary.ReportFailure(failure);
                 // If only the slot has moved, the connection can be reused.
-                usable &= RedisFailure.Of(failure) == RedisFailureKind.Final || (isFree && failure is RedisServerException)
+                usable &= RedisFailure.Of(failure) == RedisFailureKind.Final
+                    || (isFree && failure is RedisServerException)
                     || RedisFailure.IsOnOtherNode(failure);
                 if (!writes[i].TryFail(failure, primary.Route, options.RetryTimeout))
                 {
-                    left.Add(writes[i]);
+                    retries.Add(writes[i]);
                 }
             }
         }
         writes.Clear();
-        writes.AddRange(left);
+        writes.AddRange(retries);
         return usable;
     }
 
@@ -238,11 +251,21 @@ internal sealed class CommitRound(
     /// Valkey 9, <c>WAIT</c> continues until it times out or the connection is closed.
     /// </remarks>
     private async Task<EndPoint?> FindSuccessorAsync(Acknowledgement acknowledgement)
-        => primary.Source is ClusterShard cluster && !acknowledgement.IsEnough
-            && (RedisFailure.IsUnblocked(acknowledgement.Failure)
-                || (cluster.Route.IsSwitchingOver && !connection.Node.Equals(cluster.Route.Primary)))
-            ? await cluster.FindSuccessorAsync(connection.Node, options.AcknowledgeTimeout).ConfigureAwait(false)
-            : null;
+    {
+        if (primary.Source is not ClusterShard shard || acknowledgement.IsEnough)
+        {
+            return null;
+        }
+
+        var isDemoted = RedisFailure.IsUnblocked(acknowledgement.Failure)
+            || (shard.Route.IsSwitchingOver && !connection.Node.Equals(shard.Route.Primary));
+        if (!isDemoted)
+        {
+            return null;
+        }
+
+        return await shard.FindSuccessorAsync(connection.Node, options.AcknowledgeTimeout).ConfigureAwait(false);
+    }
 
     /// <summary>Completes a write if its outcome is known. Otherwise, returns the exception from the failed attempt.</summary>
     private async ValueTask<Exception?> CompleteAsync(DurableWrite write, Task<RedisResult> reply, Acknowledgement acknowledgement)
@@ -256,20 +279,26 @@ internal sealed class CommitRound(
         {
             return e;
         }
-        // If the server rejects WAIT itself, for example because a permission is missing, a retry would only repeat the write.
-        if (acknowledgement.Failure is { } lost && (lost is not RedisServerException || RedisFailure.Of(lost) != RedisFailureKind.Final))
+        if (acknowledgement.Failure is { } failure)
         {
-            // The connection was lost or the node was demoted during WAIT. The primary applied the write, but a failover may lose it.
-            return new RedisOutcomeUnknownException(lost);
+            var unknown = new RedisOutcomeUnknownException(failure);
+            var isRejected = failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final;
+            if (!isRejected)
+            {
+                // The connection was lost or the node was demoted during WAIT. The primary applied the write, but a failover may lose it.
+                return unknown;
+            }
+
+            // The server rejected WAIT itself, for example because a permission is missing. A retry would only repeat the write.
+            write.Fail(unknown);
         }
-        if (acknowledgement.IsEnough && (acknowledgement.OnDisk || write.Durability != Durability.Fsync))
+        else if (acknowledgement.IsEnough && (acknowledgement.OnDisk || write.Durability != Durability.Fsync))
         {
             write.Succeed(result, primary.Route);
         }
         else
         {
-            write.Fail(acknowledgement.Failure is { } rejected ? new RedisOutcomeUnknownException(rejected)
-                : new NotDurableException(acknowledgement.Required, acknowledgement.Replicas, options.AcknowledgeTimeout, result));
+            write.Fail(new NotDurableException(acknowledgement.Required, acknowledgement.Replicas, options.AcknowledgeTimeout, result));
         }
         return null;
     }
@@ -303,13 +332,15 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
         try
         {
             var waiting = connection.Database.ExecuteAsync("WAIT", required, milliseconds);
-            if (!fsync)
+            var isOnDisk = false;
+            if (fsync)
             {
-                return new Acknowledgement(required, (long)await waiting.ConfigureAwait(false), OnDisk: false);
+                var synced = await connection.Database.ExecuteAsync("WAITAOF", 1, required, milliseconds).ConfigureAwait(false);
+                isOnDisk = (long)synced[0] >= 1 && (long)synced[1] >= required;
             }
-            var onDisk = await connection.Database.ExecuteAsync("WAITAOF", 1, required, milliseconds).ConfigureAwait(false);
-            return new Acknowledgement(required, (long)await waiting
-                .ConfigureAwait(false), (long)onDisk[0] >= 1 && (long)onDisk[1] >= required);
+
+            var replicas = (long)await waiting.ConfigureAwait(false);
+            return new Acknowledgement(required, replicas, isOnDisk);
         }
         catch (Exception e)
         {

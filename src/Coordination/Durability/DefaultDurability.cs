@@ -11,12 +11,12 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class DefaultDurability(RedisDeployment deployment, Durability? configured = null)
 {
-    private static readonly TimeSpan s_recheck = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_checkInterval = TimeSpan.FromSeconds(5);
 
     // The last check of each primary, and the time at which it began.
     private readonly ConcurrentDictionary<RedisPrimary, (Task Check, long At)> _checks = new();
 
-    private readonly ConcurrentDictionary<RedisPrimary, Task<bool>> _hidden = new();
+    private readonly ConcurrentDictionary<RedisPrimary, Task<bool>> _hiddenReplicaChecks = new();
 
     // Never reset. Otherwise, writes would silently become less durable while a replica is down.
     private volatile bool _hasReplicas;
@@ -38,9 +38,12 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             return Durability.Replica;
         }
-        if (!_checks.TryGetValue(primary, out var last) || last.Check.IsFaulted || primary.Clock.GetElapsedTime(last.At) > s_recheck)
+        if (!_checks.TryGetValue(primary, out var last)
+            || last.Check.IsFaulted
+            || primary.Clock.GetElapsedTime(last.At) > s_checkInterval)
         {
-            _checks[primary] = last = (CheckAsync(primary), primary.Clock.GetTimestamp());
+            last = (CheckAsync(primary), primary.Clock.GetTimestamp());
+            _checks[primary] = last;
         }
         await last.Check.WaitAsync(cancellationToken).ConfigureAwait(false);
         return _hasReplicas ? Durability.Replica : Durability.Memory;
@@ -48,15 +51,22 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
 
     private async Task CheckAsync(RedisPrimary primary)
     {
-        if (!(await primary.CapabilitiesAsync(CancellationToken.None).ConfigureAwait(false)).HasWait)
+        var capabilities = await primary.CapabilitiesAsync(CancellationToken.None).ConfigureAwait(false);
+        if (!capabilities.HasWait)
         {
             return;
         }
         var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
         var replicas = ReplicationInfo.Parse(info).InSync;
+        var hasReplicas = replicas.Count > 0;
+
         // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT blocks all callers.
-        if (replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any)
-            ? await _hidden.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false) : replicas.Count > 0)
+        if (replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any))
+        {
+            hasReplicas = await _hiddenReplicaChecks.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false);
+        }
+
+        if (hasReplicas)
         {
             _hasReplicas = true;
         }
@@ -66,12 +76,15 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
     {
         try
         {
-            return (long)await primary.RunAsync(database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster), repeatable: true)
-                .AsReadAsync().ConfigureAwait(false) > 0;
+            var acknowledgements = await primary
+                .RunAsync(database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster), repeatable: true)
+                .AsReadAsync()
+                .ConfigureAwait(false);
+            return (long)acknowledgements > 0;
         }
         catch (RedisUnavailableException)
         {
-            _hidden.TryRemove(primary, out _);
+            _hiddenReplicaChecks.TryRemove(primary, out _);
             throw;
         }
     }

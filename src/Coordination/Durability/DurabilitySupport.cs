@@ -11,7 +11,8 @@ internal static class DurabilitySupport
         RedisResult settings;
         try
         {
-            if ((await database.ExecuteAsync("COMMAND", "INFO", "WAITAOF").ConfigureAwait(false))[0].IsNull)
+            var commands = await database.ExecuteAsync("COMMAND", "INFO", "WAITAOF").ConfigureAwait(false);
+            if (commands[0].IsNull)
             {
                 return "the server does not support WAITAOF. Use Redis 7.2 or later.";
             }
@@ -21,14 +22,22 @@ internal static class DurabilitySupport
         {
             return $"could not read the server's appendfsync setting ({e.Message}).";
         }
-        var values = ((RedisValue[])settings!).Chunk(2).ToDictionary(p => (string)p[0]!, p => (string?)p[1],
-            StringComparer.OrdinalIgnoreCase);
-        return values.Count == 0 ? "the server does not report its appendfsync setting."
-            : values.GetValueOrDefault("appendonly") != "yes" ? "the server runs with 'appendonly no'. Use 'appendonly yes'."
-            // With everysec, each write would wait for up to a second. With no, it would wait until the operating system writes the data
-            // to disk.
-            : values.GetValueOrDefault("appendfsync") != "always"
-                ? $"the server runs with 'appendfsync {values.GetValueOrDefault("appendfsync")}'. Use 'appendfsync always'."
-            : null;
+        var values = ((RedisValue[])settings!)
+            .Chunk(2)
+            .ToDictionary(pair => (string)pair[0]!, pair => (string?)pair[1], StringComparer.OrdinalIgnoreCase);
+        if (values.Count == 0)
+        {
+            return "the server does not report its appendfsync setting.";
+        }
+
+        if (values.GetValueOrDefault("appendonly") != "yes")
+        {
+            return "the server runs with 'appendonly no'. Use 'appendonly yes'.";
+        }
+
+        // With everysec, each write would wait for up to a second. With no, it would wait until the operating system writes the data
+        // to disk.
+        var fsync = values.GetValueOrDefault("appendfsync");
+        return fsync == "always" ? null : $"the server runs with 'appendfsync {fsync}'. Use 'appendfsync always'.";
     }
 }

@@ -54,8 +54,8 @@ internal sealed class DurableWrite(
             }
             // The new primary has been replaced too. It is not known whether the next one has the write.
             Inherited = null;
-            return Task.FromException<RedisResult>(new RedisOutcomeUnknownException(
-                new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed twice.")));
+            var cause = new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed twice.");
+            return Task.FromException<RedisResult>(new RedisOutcomeUnknownException(cause));
         }
         try
         {
@@ -108,9 +108,12 @@ internal sealed class DurableWrite(
         {
             return false;
         }
-        Fail(exception is RedisOutcomeUnknownException or RedisUnavailableException ? exception
-            : kind == RedisFailureKind.Unknown ? new RedisOutcomeUnknownException(exception)
-            : new RedisUnavailableException(exception));
+        Fail(exception switch
+        {
+            RedisOutcomeUnknownException or RedisUnavailableException => exception,
+            _ when kind == RedisFailureKind.Unknown => new RedisOutcomeUnknownException(exception),
+            _ => new RedisUnavailableException(exception),
+        });
         return true;
     }
 }

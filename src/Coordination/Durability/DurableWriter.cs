@@ -81,8 +81,9 @@ internal sealed class DurableWriter : IAsyncDisposable
             return await _deployment.EvaluateAsync(script, keys, arguments, cancellationToken).ConfigureAwait(false);
         }
         var primary = _deployment.PrimaryOf(keys);
-        return await primary.TraceAsync(script.Name, span => CommitAsync(primary, script, keys, arguments, durability, span,
-            cancellationToken)).ConfigureAwait(false);
+        return await primary
+            .TraceAsync(script.Name, span => CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken))
+            .ConfigureAwait(false);
     }
 
     private async ValueTask<RedisResult> CommitAsync(RedisPrimary primary, RedisScript script, RedisKey[] keys, RedisValue[] arguments,
@@ -96,7 +97,8 @@ internal sealed class DurableWriter : IAsyncDisposable
         {
             await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
             primary = _deployment.PrimaryOf(keys);
-            if (!(await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false)).HasWait)
+            var capabilities = await primary.CapabilitiesAsync(cancellationToken).ConfigureAwait(false);
+            if (!capabilities.HasWait)
             {
                 throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
             }
@@ -106,13 +108,18 @@ internal sealed class DurableWriter : IAsyncDisposable
         try
         {
             var epoch = guard is null ? -1 : await guard.EnterAsync(cancellationToken).ConfigureAwait(false);
-            var standby = durability == Durability.Region ? await StandbyAsync(primary, cancellationToken).ConfigureAwait(false) : null;
+            IStandbyAcknowledger? standby = null;
+            if (durability == Durability.Region)
+            {
+                standby = await StandbyAsync(primary, cancellationToken).ConfigureAwait(false);
+            }
+
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
             var write = new DurableWrite(primary.Guarded(script), keys, arguments, durability, span, primary.Clock, cancellationToken);
             await queue.AddAsync(write, cancellationToken).ConfigureAwait(false);
             RedisResult result;
             // A write cannot be recalled after it was sent. Cancellation only ends the caller's wait.
-            using (cancellationToken.UnsafeRegister(static w => ((DurableWrite)w!).Cancel(), write))
+            using (cancellationToken.UnsafeRegister(static state => ((DurableWrite)state!).Cancel(), write))
             {
                 result = await write.Completion.ConfigureAwait(false);
             }
@@ -137,16 +144,27 @@ internal sealed class DurableWriter : IAsyncDisposable
     }
 
     private CommitQueue QueueOf(RedisPrimary primary)
-        => _queues.GetOrAdd(
-            primary, static (primary, writer) => new CommitQueue(primary, writer._options, writer._stopped,
-                writer._deployment.IsCluster ? key => writer.QueueOf(writer._deployment.PrimaryOf(key)) : null), this);
+        => _queues.GetOrAdd(primary, static (key, writer) => writer.CreateQueue(key), this);
+
+    private CommitQueue CreateQueue(RedisPrimary primary)
+    {
+        if (!_deployment.IsCluster)
+        {
+            return new CommitQueue(primary, _options, _stopped);
+        }
+
+        return new CommitQueue(primary, _options, _stopped, key => QueueOf(_deployment.PrimaryOf(key)));
+    }
+
+    private IStandbyAcknowledger CreateStandby(RedisPrimary primary)
+        => primary.Guard?.CreateAcknowledger(primary, _options.AcknowledgeTimeout)
+            ?? throw new DurabilityNotSupportedException(Durability.Region, "two regions must be configured.");
 
     /// <exception cref="DurabilityNotSupportedException">No standby region is configured.</exception>
     /// <exception cref="RedisUnavailableException">The standby region is unavailable. The write was not applied.</exception>
     private async Task<IStandbyAcknowledger> StandbyAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
-        var standby = _standbys.GetOrAdd(primary, s => s.Guard?.CreateAcknowledger(s, _options.AcknowledgeTimeout)
-            ?? throw new DurabilityNotSupportedException(Durability.Region, "two regions must be configured."));
+        var standby = _standbys.GetOrAdd(primary, CreateStandby);
         await standby.EnsureAttachedAsync(cancellationToken).ConfigureAwait(false);
         return standby;
     }

@@ -17,13 +17,13 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
 {
     // The time for which a reply to ROLE is valid. Sentinel checks its state every 100 ms, and never discovers and promotes a replica in
     // the same check.
-    private static readonly TimeSpan s_reliance = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_roleLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly Lock _lock = new();
     // The replicas in the replies to ROLE, by name. Each value is the time until which the replica's last reply is valid. Replicas that
     // have disconnected stay in this dictionary, because one of them may have been promoted.
     private readonly Dictionary<string, long> _seen = new(StringComparer.Ordinal);
-    private long _askedAt;
+    private long _refreshedAt;
     private PromotableCount _promotable;
     private int _connected;
 
@@ -61,7 +61,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     }
 
     /// <summary>
-    /// Gets a value indicating whether the primary must be asked for its replicas (<c>ROLE</c>). This is necessary if the last reply is
+    /// Gets a value indicating whether the primary must be sentAt for its replicas (<c>ROLE</c>). This is necessary if the last reply is
     /// too old, or if a Sentinel lists a replica that the reply did not contain. It is always necessary if some replicas are never
     /// promoted, because only <c>ROLE</c> shows which replicas have acknowledged the writes.
     /// </summary>
@@ -71,7 +71,12 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
         {
             lock (_lock)
             {
-                return HasRole && (IsStale() || clock.GetElapsedTime(_askedAt) > s_reliance || Count().Excluded is { Count: > 0 });
+                if (!HasRole)
+                {
+                    return false;
+                }
+
+                return IsStale() || clock.GetElapsedTime(_refreshedAt) > s_roleLifetime || Count().Excluded is { Count: > 0 };
             }
         }
     }
@@ -98,8 +103,8 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     {
         lock (_lock)
         {
-            var aside = Count().Excluded ?? [];
-            return role.Replicas.Count(f => f.Offset >= offset && !aside.Contains(f.Name));
+            var excluded = Count().Excluded ?? [];
+            return role.Replicas.Count(replica => replica.Offset >= offset && !excluded.Contains(replica.Name));
         }
     }
 
@@ -108,25 +113,28 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     /// <returns>The reply; null if the server does not answer or is no longer the primary.</returns>
     public async Task<PrimaryRole?> RefreshAsync(IDatabase database)
     {
-        var asked = clock.GetTimestamp();
+        var sentAt = clock.GetTimestamp();
         var role = database.ExecuteAsync("ROLE");
         await ((Task)role).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!role.IsCompletedSuccessfully || await role.ConfigureAwait(false) is not { Length: 3 } answer || (string?)answer[0] != "master")
+        var answer = role.IsCompletedSuccessfully ? await role.ConfigureAwait(false) : null;
+        if (answer is not { Length: 3 } || (string?)answer[0] != "master")
         {
             Invalidate();
             return null;
         }
-        var answered = new PrimaryRole((long)answer[1],
-            [.. ((RedisResult[])answer[2]!).Select(replica => ($"{replica[0]}:{replica[1]}", (long)replica[2]))]);
+        var replicas = ((RedisResult[])answer[2]!).Select(replica => ($"{replica[0]}:{replica[1]}", (long)replica[2]));
+        var answered = new PrimaryRole(Offset: (long)answer[1], [.. replicas]);
         // Until this reply expires, count these replicas even if a Sentinel reports one of them as disconnected.
-        var until = clock.GetTimestamp() + (long)(s_reliance.TotalSeconds * clock.TimestampFrequency);
+        var until = clock.GetTimestamp() + (long)(s_roleLifetime.TotalSeconds * clock.TimestampFrequency);
         lock (_lock)
         {
             foreach (var (name, _) in answered.Replicas)
             {
                 _seen[name] = until;
             }
-            (_promotable, _askedAt, _connected) = (default, asked, answered.Replicas.Count);
+            _promotable = default;
+            _refreshedAt = sentAt;
+            _connected = answered.Replicas.Count;
         }
         return answered;
     }
@@ -138,17 +146,24 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     {
         lock (_lock)
         {
-            _askedAt = 0;
+            _refreshedAt = 0;
         }
     }
 
-    private bool IsStale() => HasRole && follower is not null && (_askedAt == 0 || !Count().IsComplete);
+    private bool IsStale() => HasRole && follower is not null && (_refreshedAt == 0 || !Count().IsComplete);
 
     /// <summary>
     /// Returns the replicas that could be promoted. The result is cached until a Sentinel reports a change, because every write needs it.
     /// </summary>
-    private PromotableCount Count() => follower is null || follower.IsCurrent(_promotable) ? _promotable
-        : _promotable = follower.PromotableReplicasOf(node, _seen);
+    private PromotableCount Count()
+    {
+        if (follower is not null && !follower.IsCurrent(_promotable))
+        {
+            _promotable = follower.PromotableReplicasOf(node, _seen);
+        }
+
+        return _promotable;
+    }
 }
 
 /// <summary>A primary's reply to <c>ROLE</c>.</summary>

@@ -42,12 +42,20 @@ public static class LeaseProviderExtensions
     {
         ArgumentNullException.ThrowIfNull(provider);
         options ??= LeaseOptions.DefaultOfAcquire;
-        options = options.WaitTimeout is null ? options with { WaitTimeout = LeaseOptions.DefaultOfAcquire.WaitTimeout } : options;
+        if (options.WaitTimeout is null)
+        {
+            options = options with { WaitTimeout = LeaseOptions.DefaultOfAcquire.WaitTimeout };
+        }
+
+        // Only the providers of this library can explain why a lease was not acquired.
         var obstacle = new StrongBox<string?>();
-        var queue = provider as LeaseQueue ?? (provider as RedisLeaseProvider)?.Queue;
-        return await (queue?.TryAcquireAsync(resource, options, obstacle, cancellationToken)
-                ?? provider.TryAcquireAsync(resource, options, cancellationToken)).ConfigureAwait(false)
-            ?? throw new LeaseNotAcquiredException(resource, options.Wait, obstacle.Value);
+        var queue = provider is RedisLeaseProvider redis ? redis.Queue : provider as LeaseQueue;
+        var acquisition = queue is null
+            ? provider.TryAcquireAsync(resource, options, cancellationToken)
+            : queue.TryAcquireAsync(resource, options, obstacle, cancellationToken);
+
+        var lease = await acquisition.ConfigureAwait(false);
+        return lease ?? throw new LeaseNotAcquiredException(resource, options.Wait, obstacle.Value);
     }
 
     /// <summary>Acquires a lease. Waits for up to <paramref name="timeout"/>.</summary>

@@ -26,59 +26,80 @@ internal sealed class LeaseChannel(
 {
     private const string Prefix = "lease-wake:";
 
-    private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromSeconds(1);
 
     private readonly RedisChannel _channel = RedisChannel.Literal($"{Prefix}{providerId}");
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly CancellationTokenSource _stopping = new();
     private Subscription? _subscription;
     private Task? _following;
 
     public bool IsListening(IConnectionMultiplexer connection)
-        => Volatile.Read(ref _subscription) is { } s && ReferenceEquals(s.Connection, connection) && s.Confirmed.IsCompletedSuccessfully;
+    {
+        var subscription = Volatile.Read(ref _subscription);
+        return subscription is not null
+            && ReferenceEquals(subscription.Connection, connection)
+            && subscription.Confirmed.IsCompletedSuccessfully;
+    }
 
     /// <summary>Subscribes if necessary. The task completes when the server has confirmed the subscription.</summary>
     /// <exception cref="RedisUnavailableException">The server did not confirm the subscription.</exception>
     public Task ListenAsync(IConnectionMultiplexer connection)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (_subscription is not { } current || !ReferenceEquals(current.Connection, connection)
-                || current.Confirmed.IsFaulted || current.Confirmed.IsCanceled)
+            if (_subscription is null || !_subscription.IsUsableFor(connection))
             {
                 _subscription?.Watch.Dispose();
-                _subscription = current = new Subscription(
-                    connection, new SubscriptionWatch(connection, onRestored, logger), SubscribeAsync(connection));
+                var watch = new SubscriptionWatch(connection, onRestored, logger);
+                _subscription = new Subscription(connection, watch, SubscribeAsync(connection));
             }
+
             if (deployment.IsCluster)
             {
-                _following ??= Background.Run(() => Loop.KeepRunningAsync(s_retryPause, deployment.Clock, FollowAsync,
-                    e => logger.LogDebug(e, "Could not subscribe on another shard. This will be retried."), _stopping.Token));
+                _following ??= Background.Run(KeepFollowingAsync);
             }
-            return current.Confirmed;
+
+            return _subscription.Confirmed;
         }
     }
 
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        await (_following ?? Task.CompletedTask).ConfigureAwait(false);
+        if (_following is { } following)
+        {
+            await following.ConfigureAwait(false);
+        }
+
         Subscription? subscription;
-        lock (_gate)
+        lock (_lock)
         {
             subscription = _subscription;
             _subscription = null;
         }
-        subscription?.Watch.Dispose();
+        if (subscription is null)
+        {
+            return;
+        }
+
+        subscription.Watch.Dispose();
         try
         {
-            await (subscription?.Connection.GetSubscriber().UnsubscribeAsync(_channel) ?? Task.CompletedTask).ConfigureAwait(false);
+            await subscription.Connection.GetSubscriber().UnsubscribeAsync(_channel).ConfigureAwait(false);
         }
         catch (Exception e) when (e is ObjectDisposedException || e.IsRedisError())
         {
             logger.LogDebug(e, "Could not unsubscribe. The subscription ends when its connection closes.");
         }
     }
+
+    private Task KeepFollowingAsync() => Loop.KeepRunningAsync(
+        s_retryInterval,
+        deployment.Clock,
+        FollowAsync,
+        e => logger.LogDebug(e, "Could not subscribe on another shard. This will be retried."),
+        _stopping.Token);
 
     /// <summary>
     /// Moves the subscription if its shard has lost all slots, because the shard may leave the cluster. Every other shard receives the
@@ -91,7 +112,8 @@ internal sealed class LeaseChannel(
         var isServing = deployment.Primaries.Any(primary => primary.Connection == current.Connection);
         if (!isServing || current.Confirmed.IsFaulted)
         {
-            await ListenAsync(isServing ? current.Connection : deployment.Connection).WaitAsync(_stopping.Token).ConfigureAwait(false);
+            var connection = isServing ? current.Connection : deployment.Connection;
+            await ListenAsync(connection).WaitAsync(_stopping.Token).ConfigureAwait(false);
             onRestored();
         }
         await changed.WaitAsync(_stopping.Token).ConfigureAwait(false);
@@ -127,5 +149,9 @@ internal sealed class LeaseChannel(
         }
     }
 
-    private sealed record Subscription(IConnectionMultiplexer Connection, SubscriptionWatch Watch, Task Confirmed);
+    private sealed record Subscription(IConnectionMultiplexer Connection, SubscriptionWatch Watch, Task Confirmed)
+    {
+        public bool IsUsableFor(IConnectionMultiplexer connection)
+            => ReferenceEquals(Connection, connection) && !Confirmed.IsFaulted && !Confirmed.IsCanceled;
+    }
 }

@@ -31,15 +31,29 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
         List<BusyLease> leases = [];
         for (var scans = 0; scans < ScansPerCall && shard < primaries.Count; scans++)
         {
-            var reply = await primaries[shard].RunAsync(
-                database => database.ExecuteAsync("SCAN", [position, "MATCH", "*:fence*", "COUNT", KeysPerScan], CommandFlags.DemandMaster),
-                repeatable: true, cancellationToken).ConfigureAwait(false);
-            leases.AddRange((await Task.WhenAll(((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>()
-                .Select(key => DescribeAsync(key, cancellationToken))).ConfigureAwait(false)).OfType<BusyLease>());
+            var reply = await ScanAsync(primaries[shard], position, cancellationToken).ConfigureAwait(false);
+            var keys = ((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>();
+            var found = await Task.WhenAll(keys.Select(key => DescribeAsync(key, cancellationToken))).ConfigureAwait(false);
+            leases.AddRange(found.OfType<BusyLease>());
+
             position = (string)reply[0]!;
-            shard += position == "0" ? 1 : 0;
+            if (position == "0")
+            {
+                shard++;
+            }
         }
-        return new(leases, shard < primaries.Count ? $"{shard}/{position}" : null);
+
+        var next = shard < primaries.Count ? $"{shard}/{position}" : null;
+        return new Page<BusyLease>(leases, next);
+    }
+
+    private static Task<RedisResult> ScanAsync(RedisPrimary primary, string position, CancellationToken cancellationToken)
+    {
+        List<object> arguments = [position, "MATCH", "*:fence*", "COUNT", KeysPerScan];
+        return primary.RunAsync(
+            database => database.ExecuteAsync("SCAN", arguments, CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken);
     }
 
     private async Task<BusyLease?> DescribeAsync(string key, CancellationToken cancellationToken)
@@ -48,12 +62,20 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
         {
             var keys = new LeaseKeys(key);
             var status = await _inspector.DescribeAsync(key, keys, cancellationToken).ConfigureAwait(false);
-            var queue = status.Waiting == 0 ? [] : await deployment.RunAsync(
-                keys.Queue, database => database.SortedSetRangeByRankAsync(keys.Queue, 0, MaxWaiters - 1, flags: CommandFlags.DemandMaster),
-                repeatable: true, cancellationToken).ConfigureAwait(false);
+            if (status.Waiting == 0)
+            {
+                return status.Holder is null ? null : new BusyLease(status, Queue: []);
+            }
+
+            var queue = await deployment.RunAsync(
+                keys.Queue,
+                database => database.SortedSetRangeByRankAsync(keys.Queue, 0, MaxWaiters - 1, flags: CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken).ConfigureAwait(false);
+
             // A star marks the waiter that has just been handed the lease.
-            return status is { Holder: null, Waiting: 0 } ? null
-                : new(status, [.. queue.Select(waiter => waiter.ToString()).Where(waiter => !waiter.StartsWith('*'))]);
+            var waiters = queue.Select(waiter => waiter.ToString()).Where(waiter => !waiter.StartsWith('*'));
+            return new BusyLease(status, [.. waiters]);
         }
         catch (RedisServerException e) when (RedisFailure.Of(e) == RedisFailureKind.Final)
         {

@@ -17,20 +17,30 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
     {
         var reply = await deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
             .ConfigureAwait(false);
-        var (value, left) = ((string)reply[0]!, (long)reply[1]);
+        var value = (string)reply[0]!;
+        var ttlMilliseconds = (long)reply[1];
+        var waiting = (long)reply[2];
+        var lastToken = ParseToken((string)reply[3]!) ?? 0;
+        if (value.Length == 0)
+        {
+            return new LeaseStatus(resource, null, null, null, waiting, lastToken);
+        }
+
         // A client that does not use this library stores a value without a fencing token.
-        var end = value.LastIndexOf(':');
-        var token = end > 0 ? ParseToken(value.AsSpan(end + 1)) : null;
-        return new LeaseStatus(
-            resource, value.Length == 0 ? null : token is null ? value : value[..end], token,
-            value.Length == 0 || left < 0 ? null : TimeSpan.FromMilliseconds(left), (long)reply[2], ParseToken((string)reply[3]!) ?? 0);
+        var colon = value.LastIndexOf(':');
+        var token = colon > 0 ? ParseToken(value.AsSpan(colon + 1)) : null;
+        var holder = token is null ? value : value[..colon];
+        TimeSpan? remaining = ttlMilliseconds < 0 ? null : TimeSpan.FromMilliseconds(ttlMilliseconds);
+        return new LeaseStatus(resource, holder, token, remaining, waiting, lastToken);
     }
 
     public async Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
         IEnumerable<string> resources, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(resources);
-        return await Task.WhenAll(resources.Select(resource => DescribeAsync(resource, cancellationToken))).ConfigureAwait(false);
+
+        var reads = resources.Select(resource => DescribeAsync(resource, cancellationToken));
+        return await Task.WhenAll(reads).ConfigureAwait(false);
     }
 
     private static long? ParseToken(ReadOnlySpan<char> text)

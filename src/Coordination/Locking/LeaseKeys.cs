@@ -10,7 +10,7 @@ internal readonly struct LeaseKeys
     private const int MaxNameBytes = 1024;
 
     // The other keys of a lease end with these suffixes, so a lease name with a hash tag must not end with one of them.
-    private static readonly string[] s_reserved = [":fence", ":queue", ":holders", ":permits", ":shared", ":semaphore"];
+    private static readonly string[] s_reservedSuffixes = [":fence", ":queue", ":holders", ":permits", ":shared", ":semaphore"];
 
     private readonly string _resource;
     private readonly string _stem;
@@ -21,9 +21,7 @@ internal readonly struct LeaseKeys
     {
         _resource = resource;
         var tagged = HashTag.IndexIn(resource) >= 0;
-        _stem = tagged ? resource
-            : resource.Length == 0 || resource.Contains('}', StringComparison.Ordinal) ? HashTag.Of(resource) + resource
-            : $"{{{resource}}}";
+        _stem = tagged ? resource : AddHashTag(resource);
         // "a" and "{a}" are both valid keys. The trailing colon keeps their other keys distinct.
         _end = tagged && resource[0] == '{' && resource[^1] == '}' ? ":" : "";
     }
@@ -48,13 +46,24 @@ internal readonly struct LeaseKeys
     public RedisKey Companion(string suffix) => string.Concat(_stem, ":", suffix, _end);
 
     /// <summary>Returns true if a key may store the last fencing token of a lease.</summary>
-    public static bool IsFence(string key) => HashTag.IndexIn(key) >= 0 && (key.EndsWith(":fence", StringComparison.Ordinal)
-        || key.EndsWith("}:fence:", StringComparison.Ordinal));
+    public static bool IsFence(string key)
+    {
+        var hasSuffix = key.EndsWith(":fence", StringComparison.Ordinal) || key.EndsWith("}:fence:", StringComparison.Ordinal);
+        return hasSuffix && HashTag.IndexIn(key) >= 0;
+    }
 
     /// <summary>Returns the key of the lease whose last fencing token has this key; null for any other key.</summary>
     public static string? LeaseOfFence(string key)
-        => IsFence(key) && key[..key.LastIndexOf(":fence", StringComparison.Ordinal)] is var stem
-            ? Array.Find([stem, stem[1..^1]], lease => new LeaseKeys(lease).Fence == key) : null;
+    {
+        if (!IsFence(key))
+        {
+            return null;
+        }
+
+        var stem = key[..key.LastIndexOf(":fence", StringComparison.Ordinal)];
+        string[] candidates = [stem, stem[1..^1]];
+        return Array.Find(candidates, lease => new LeaseKeys(lease).Fence == key);
+    }
 
     /// <exception cref="ArgumentException">The name is empty, too long or reserved, and is not the key of another library.</exception>
     public static void Validate(string resource, LeaseOptions? options = null)
@@ -80,18 +89,21 @@ internal readonly struct LeaseKeys
             return $"A lease name must not be longer than {MaxNameBytes} bytes.";
         }
         // The other keys of a lease always have a hash tag. If the lease name has the form "{a}", they also end with a colon.
-        var name = resource.AsSpan(0, resource.Length - (resource[^1] == ':' ? 1 : 0));
-        if (HashTag.IndexIn(resource) >= 0)
+        if (HashTag.IndexIn(resource) < 0)
         {
-            foreach (var end in s_reserved)
+            return null;
+        }
+
+        var name = resource.EndsWith(':') ? resource.AsSpan(..^1) : resource;
+        foreach (var suffix in s_reservedSuffixes)
+        {
+            if (name.EndsWith(suffix, StringComparison.Ordinal))
             {
-                if (name.EndsWith(end, StringComparison.Ordinal))
-                {
-                    return $"The lease name '{resource}' is invalid: names that have a hash tag and end with '{end}' are reserved for "
-                        + "the library's own keys.";
-                }
+                return $"The lease name '{resource}' is invalid: names that have a hash tag and end with '{suffix}' "
+                    + "are reserved for the library's own keys.";
             }
         }
+
         return null;
     }
 
@@ -100,6 +112,17 @@ internal readonly struct LeaseKeys
     {
         var family = resource.AsSpan(0, Math.Max(0, HashTag.IndexIn(resource))).TrimEnd(':');
         return family.IsEmpty ? null : family.ToString();
+    }
+
+    /// <summary>Adds a hash tag that selects the same slot as the key itself.</summary>
+    private static string AddHashTag(string key)
+    {
+        if (key.Length == 0 || key.Contains('}', StringComparison.Ordinal))
+        {
+            return HashTag.Of(key) + key;
+        }
+
+        return $"{{{key}}}";
     }
     }
 
@@ -114,6 +137,12 @@ public static class LeaseName
     public static string From(string text)
     {
         ArgumentNullException.ThrowIfNull(text);
-        return LeaseKeys.FindFault(text) is null ? text : $"sha256:{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)))}";
+        if (LeaseKeys.FindFault(text) is null)
+        {
+            return text;
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));
+        return $"sha256:{Convert.ToHexStringLower(hash)}";
     }
 }

@@ -47,8 +47,7 @@ public sealed record LeaseOptions
     /// Gets <see cref="WaitTimeout"/> as a value that can be compared and added: zero if it is null, and a very long time if it is
     /// infinite.
     /// </summary>
-    internal TimeSpan Wait
-        => WaitTimeout is not { } timeout ? TimeSpan.Zero : timeout == Timeout.InfiniteTimeSpan ? s_endless : timeout;
+    internal TimeSpan Wait => WaitTimeout == Timeout.InfiniteTimeSpan ? s_endless : WaitTimeout ?? TimeSpan.Zero;
 
     /// <summary>
     /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next

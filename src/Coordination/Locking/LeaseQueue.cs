@@ -40,7 +40,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private readonly LeaseScript _script;
     private readonly TimeProvider _clock;
     private readonly LeaseTelemetry _telemetry;
-    private readonly DurableWriter? _durable;
+    private readonly DurableWriter? _writer;
     private readonly string _id = Guid.NewGuid().ToString("N");
     private readonly ConcurrentDictionary<string, LeaseWaiter> _waiters = new(StringComparer.Ordinal);
     // Each shard has its own channel, because PUBLISH in a script counts only the subscribers on its own server.
@@ -52,8 +52,14 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private volatile bool _disposed;
 
     public LeaseQueue(
-        RedisDeployment deployment, LeaseScript script, TimeProvider clock, LeaseTelemetry telemetry, DurableWriter? durable = null)
-        => (_deployment, _script, _clock, _telemetry, _durable) = (deployment, script, clock, telemetry, durable);
+        RedisDeployment deployment, LeaseScript script, TimeProvider clock, LeaseTelemetry telemetry, DurableWriter? writer = null)
+    {
+        _deployment = deployment;
+        _script = script;
+        _clock = clock;
+        _telemetry = telemetry;
+        _writer = writer;
+    }
 
     public Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
         => TryAcquireAsync(resource, options, obstacle: null, cancellationToken);
@@ -72,9 +78,15 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         LeaseKeys.Validate(resource, options);
         ThrowIfNoWriter(options.Durability);
         ThrowIfDisposed();
-        return LeaseTelemetry.IsEnabled
-            ? _telemetry.AcquireAsync(resource, _clock, activity => AcquireAsync(resource, options, obstacle, activity, cancellationToken))
-            : AcquireAsync(resource, options, obstacle, null, cancellationToken);
+        if (!LeaseTelemetry.IsEnabled)
+        {
+            return AcquireAsync(resource, options, obstacle, activity: null, cancellationToken);
+        }
+
+        return _telemetry.AcquireAsync(
+            resource,
+            _clock,
+            activity => AcquireAsync(resource, options, obstacle, activity, cancellationToken));
     }
 
     /// <summary>
@@ -88,7 +100,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             return;
         }
         _disposed = true;
-        await Task.WhenAll(_waiters.Values.Where(w => w.TryClose()).Select(ReleaseAsync)).ConfigureAwait(false);
+        var closed = _waiters.Values.Where(waiter => waiter.TryClose());
+        await Task.WhenAll(closed.Select(ReleaseAsync)).ConfigureAwait(false);
         foreach (var channel in _channels.Values)
         {
             await channel.DisposeAsync().ConfigureAwait(false);
@@ -97,7 +110,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     private void ThrowIfNoWriter(Durability durability)
     {
-        if (durability != Durability.Memory && _durable is null)
+        if (durability != Durability.Memory && _writer is null)
         {
             throw new ArgumentException(
                 $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Durability)} must be Memory for shared leases and semaphores.");
@@ -124,10 +137,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             // The first attempt joins the queue only if the subscription already exists. A process without contention never needs one.
             var enqueue = mayWait && channel.IsListening(connection);
             // The Redis client times out after this time anyway, so a longer timeout needs no timer of its own.
-            var longest = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
+            var clientTimeout = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
             var timeout = options.Wait + s_replyTimeout;
-            var reply = await AttemptAsync(waiter, enqueue, timeout < longest ? timeout : Timeout.InfiniteTimeSpan, cancellationToken)
-                .ConfigureAwait(false);
+            var attemptTimeout = timeout < clientTimeout ? timeout : Timeout.InfiniteTimeSpan;
+            var reply = await AttemptAsync(waiter, enqueue, attemptTimeout, cancellationToken).ConfigureAwait(false);
             if (reply.FencingToken is null)
             {
                 if (!mayWait)
@@ -139,9 +152,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                 if (!enqueue)
                 {
                     // Subscribe before joining the queue. Otherwise, the message that hands the lease to this call could be missed.
-                    await ListenAsync(channel, connection, timeout - _clock.GetElapsedTime(start), cancellationToken).ConfigureAwait(false);
+                    var remaining = timeout - _clock.GetElapsedTime(start);
+                    await ListenAsync(channel, connection, remaining, cancellationToken).ConfigureAwait(false);
                 }
-                if (!await WaitAsync(waiter, enqueue ? reply : null, start, activity, cancellationToken).ConfigureAwait(false))
+                AcquireReply? queued = enqueue ? reply : null;
+                if (!await WaitAsync(waiter, queued, start, activity, cancellationToken).ConfigureAwait(false))
                 {
                     obstacle?.Value = waiter.Obstacle;
                     return null;
@@ -155,7 +170,15 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         }
         catch
         {
-            _ = waiter.TryClose() ? ReleaseAsync(waiter) : waiter.Lease!.DisposeAsync().AsTask();
+            if (waiter.TryClose())
+            {
+                _ = ReleaseAsync(waiter);
+            }
+            else
+            {
+                _ = waiter.Lease!.DisposeAsync().AsTask();
+            }
+
             throw;
         }
     }
@@ -182,9 +205,9 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                 TimeSpan sleep;
                 try
                 {
+                    var timeout = ClampToTimer(Remaining()) + s_replyTimeout;
                     var reply = queued
-                        ?? await AttemptAsync(waiter, enqueue: true, TimerTime(Left()) + s_replyTimeout, cancellationToken)
-                            .ConfigureAwait(false);
+                        ?? await AttemptAsync(waiter, enqueue: true, timeout, cancellationToken).ConfigureAwait(false);
                     queued = null;
                     if (reply.FencingToken is not null)
                     {
@@ -202,13 +225,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                         // Other waiters in this process may have lost theirs too.
                         Resynchronise(waiter.Resource);
                     }
-                    // In case the message is lost, try again when the current lease expires. Wait no longer than this call's own TTL,
-                    // because the next holder's lease may be shorter. Waiters at the back can try later: any attempt makes Redis hand a
-                    // free lease to the first waiter.
-                    sleep = Min(reply.ExpiresIn, IsForeign(reply.Holder, options) ? s_foreignPollInterval : options.Ttl)
-                        + (s_stagger * Math.Min(reply.QueuePosition, MaxStagger));
+                    sleep = RetryDelayOf(reply, options);
                 }
-                catch (RedisOutcomeUnknownException e) when (isWaiting && e.InnerException is TimeoutException && Left() <= TimeSpan.Zero)
+                catch (RedisOutcomeUnknownException e)
+                    when (isWaiting && e.InnerException is TimeoutException && Remaining() <= TimeSpan.Zero)
                 {
                     if (!waiter.TryClose())
                     {
@@ -218,18 +238,19 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     _ = ReleaseAsync(waiter);
                     return false;
                 }
-                catch (Exception e) when (isWaiting && IsWorthRetrying(e) && Left() > TimeSpan.Zero)
+                catch (Exception e) when (isWaiting && IsWorthRetrying(e) && Remaining() > TimeSpan.Zero)
                 {
                     // Redis is unavailable, for example during a failover. The next attempt uses the same owner id, so it finds any lease
                     // or queue position that this attempt obtained. The channel wakes this call when the connection is restored.
                     _telemetry.Logger.LogDebug(e, "An attempt to acquire the lease {Resource} failed and will be retried.", waiter.Resource);
                     sleep = options.HandoffTimeout;
                 }
-                if (Left() is var left && left > TimeSpan.Zero)
+                var remaining = Remaining();
+                if (remaining > TimeSpan.Zero)
                 {
-                    await waiter.WaitAsync(Min(sleep, left), _clock, cancellationToken).ConfigureAwait(false);
+                    await waiter.WaitAsync(Min(sleep, remaining), _clock, cancellationToken).ConfigureAwait(false);
                 }
-                if (Left() <= TimeSpan.Zero && !waiter.IsWoken && waiter.TryClose())
+                if (Remaining() <= TimeSpan.Zero && !waiter.IsWoken && waiter.TryClose())
                 {
                     // If Redis does not respond, the caller should not have to wait much longer than its timeout.
                     await ReleaseAsync(waiter).WaitAsync(s_replyTimeout, _clock, CancellationToken.None)
@@ -249,7 +270,18 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             }
         }
 
-        TimeSpan Left() => options.Wait - _clock.GetElapsedTime(start);
+        TimeSpan Remaining() => options.Wait - _clock.GetElapsedTime(start);
+    }
+
+    /// <summary>Returns the time after which a waiter tries again, in case the hand-off message is lost.</summary>
+    private TimeSpan RetryDelayOf(AcquireReply reply, LeaseOptions options)
+    {
+        // Wait no longer than this call's own TTL, because the next holder's lease may be shorter.
+        var maxDelay = IsForeign(reply.Holder, options) ? s_foreignPollInterval : options.Ttl;
+
+        // Waiters at the back can try later: any attempt makes Redis hand a free lease to the first waiter.
+        var stagger = s_stagger * Math.Min(reply.QueuePosition, MaxStagger);
+        return Min(reply.ExpiresIn, maxDelay) + stagger;
     }
 
     /// <summary>
@@ -261,7 +293,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     {
         cancellationToken.ThrowIfCancellationRequested();
         // Read the clock before sending the request, because Redis starts the TTL later.
-        var asked = _clock.GetTimestamp();
+        var sentAt = _clock.GetTimestamp();
         var call = _script.RunAsync("acquire", waiter, enqueue);
         RedisResult result;
         if (cancellationToken.CanBeCanceled || timeout != Timeout.InfiniteTimeSpan)
@@ -284,32 +316,59 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         var reply = AcquireReply.Read(result);
         if (reply.FencingToken is { } token)
         {
-            var lease = new QueuedLease(this, waiter, token, Lease.ValidUntil(_clock, asked, waiter.Options.Ttl)) { Permit = reply.Permit };
-            // The waiter can only have been closed by DisposeAsync, which then also releases the lease.
-            ObjectDisposedException.ThrowIf(!waiter.TryAccept(lease), typeof(ILeaseProvider));
-            OnConfirmed(waiter, reply.Next);
-            if (reply.WasHandedOff)
-            {
-                _telemetry.HandedOff(isLocal: false);
-            }
+            OnGranted(waiter, reply, token, sentAt);
         }
         else
         {
-            waiter.Obstacle = reply.NeverExpires
-                ? "Its key never expires, so it probably contains other data. Choose another name for the lease."
-                : reply.Holder?.StartsWith(_id[..30], StringComparison.Ordinal) == true
-                ? "This process holds it. If the caller already has the lease, it must not acquire it again, because leases are not reentrant."
-                : null;
+            OnRefused(waiter, reply, sentAt);
         }
-        if (reply is { FencingToken: null, QueuePosition: >= 0 })
-        {
-            waiter.OnQueued(reply.QueueToken, asked);
-            if (reply.QueuePosition == 0 && Find(reply.Holder) is { Lease: not null } holder)
-            {
-                holder.Successor = waiter;
-            }
-        }
+
         return reply;
+    }
+
+    private void OnGranted(LeaseWaiter waiter, AcquireReply reply, long token, long sentAt)
+    {
+        var validUntil = Lease.ValidUntil(_clock, sentAt, waiter.Options.Ttl);
+        var lease = new QueuedLease(this, waiter, token, validUntil) { Permit = reply.Permit };
+
+        // The waiter can only have been closed by DisposeAsync, which then also releases the lease.
+        ObjectDisposedException.ThrowIf(!waiter.TryAccept(lease), typeof(ILeaseProvider));
+        OnConfirmed(waiter, reply.Next);
+        if (reply.WasHandedOff)
+        {
+            _telemetry.HandedOff(isLocal: false);
+        }
+    }
+
+    private void OnRefused(LeaseWaiter waiter, AcquireReply reply, long sentAt)
+    {
+        waiter.Obstacle = ExplainRefusal(reply);
+        if (reply.QueuePosition < 0)
+        {
+            return;
+        }
+
+        waiter.OnQueued(reply.QueueToken, sentAt);
+        if (reply.QueuePosition == 0 && Find(reply.Holder) is { Lease: not null } holder)
+        {
+            holder.Successor = waiter;
+        }
+    }
+
+    private string? ExplainRefusal(AcquireReply reply)
+    {
+        if (reply.NeverExpires)
+        {
+            return "Its key never expires, so it probably contains other data. Choose another name for the lease.";
+        }
+
+        if (reply.Holder is not null && reply.Holder.StartsWith(_id[..30], StringComparison.Ordinal))
+        {
+            return "This process holds it. If the caller already has the lease, it must not acquire it again, "
+                + "because leases are not reentrant.";
+        }
+
+        return null;
     }
 
     /// <summary>
@@ -321,16 +380,17 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private async Task ReplicateAsync(LeaseWaiter waiter, CancellationToken cancellationToken)
     {
         var lease = waiter.Lease!;
-        var asked = _clock.GetTimestamp();
-        var reply = await _durable!.EvaluateAsync(
-            _script.Script, waiter.Keys, _script.Arguments("renew", waiter), waiter.Options.Durability, cancellationToken)
-                .ConfigureAwait(false);
+        var sentAt = _clock.GetTimestamp();
+        var arguments = _script.Arguments("renew", waiter);
+        var reply = await _writer!
+            .EvaluateAsync(_script.Script, waiter.Keys, arguments, waiter.Options.Durability, cancellationToken)
+            .ConfigureAwait(false);
         if (!OnRenewed(waiter, reply))
         {
             lease.Lose();
             throw new LeaseLostException(lease.Resource);
         }
-        lease.ExtendTo(Lease.ValidUntil(_clock, asked, waiter.Options.Ttl));
+        lease.ExtendTo(Lease.ValidUntil(_clock, sentAt, waiter.Options.Ttl));
     }
 
     /// <summary>Handles a message that hands a lease to an owner of this provider. The owner must confirm the lease in time.</summary>
@@ -358,11 +418,17 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             // The exact time of the hand-off is unknown, but it was after the waiter joined the queue. It is therefore safe to measure the
             // timeout from that earlier time.
             var now = _clock.GetTimestamp();
-            var until = Math.Min(Lease.ValidUntil(_clock, queuedAt, handoffTimeout), Lease.ValidUntil(_clock, now, waiter.Options.Ttl));
+            var until = Math.Min(
+                Lease.ValidUntil(_clock, queuedAt, handoffTimeout),
+                Lease.ValidUntil(_clock, now, waiter.Options.Ttl));
+
             // If little time is left, the waiter must confirm the lease before using it.
-            return until > now && _clock.GetElapsedTime(now, until) > handoffTimeout / 2
-                ? new QueuedLease(this, waiter, fencingToken, until)
-                : null;
+            if (until <= now || _clock.GetElapsedTime(now, until) <= handoffTimeout / 2)
+            {
+                return null;
+            }
+
+            return new QueuedLease(this, waiter, fencingToken, until);
         }
     }
 
@@ -378,7 +444,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             return false;
         }
-        var (token, remaining) = (successor.QueueToken, lease.Remaining);
+        var token = successor.QueueToken;
+        var remaining = lease.Remaining;
         // If the lease is about to expire, its renewal is late and something is wrong. In that case, let Redis hand off the lease.
         if (token <= lease.FencingToken || remaining < waiter.Options.Ttl / 2 || !successor.TryHandOff(token, Create))
         {
@@ -393,8 +460,9 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             successor.Predecessor = waiter.Owner;
             var now = _clock.GetTimestamp();
-            var until = now + (long)(remaining.TotalSeconds * _clock.TimestampFrequency);
-            return new QueuedLease(this, successor, token, Math.Min(until, Lease.ValidUntil(_clock, now, successor.Options.Ttl)));
+            var formerUntil = now + (long)(remaining.TotalSeconds * _clock.TimestampFrequency);
+            var ownUntil = Lease.ValidUntil(_clock, now, successor.Options.Ttl);
+            return new QueuedLease(this, successor, token, Math.Min(formerUntil, ownUntil));
         }
     }
 
@@ -448,7 +516,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         do
         {
             _unreleased.TryDequeue(out var next);
-            while (_clock.GetElapsedTime(next.Since) < next.Waiter.Options.Ttl && !await TryReleaseAsync(next.Waiter).ConfigureAwait(false))
+            while (_clock.GetElapsedTime(next.Since) < next.Waiter.Options.Ttl
+                && !await TryReleaseAsync(next.Waiter).ConfigureAwait(false))
             {
                 await Task.Delay(s_releaseRetryInterval, _clock).ConfigureAwait(false);
                 // Continue with another lease, because its server may be available.
@@ -475,7 +544,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                 // be lost.
                 for (var i = 0; i < reply.Length; i += 2)
                 {
-                    if ((string)reply[i]! is var owner && Find(owner) is not null)
+                    var owner = (string)reply[i]!;
+                    if (Find(owner) is not null)
                     {
                         OnHandedOff(waiter.Resource, owner, (long)reply[i + 1], waiter.Options.HandoffTimeout);
                     }
@@ -495,21 +565,23 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     /// Checks whether the next waiter confirms the lease in time. If it does not, Redis hands the lease to the waiter behind it. Without
     /// this check, the other waiters would not try again until the previous lease was due to expire.
     /// </summary>
-    private async Task WatchHandoffAsync(LeaseWaiter giver)
+    private async Task WatchHandoffAsync(LeaseWaiter formerHolder)
     {
-        var left = giver.Options.HandoffTimeout;
+        var delay = formerHolder.Options.HandoffTimeout;
+
         // A check that is already scheduled also covers this hand-off.
-        while (left > TimeSpan.Zero && _watchedHandoffs.TryAdd(giver.Resource, true))
+        while (delay > TimeSpan.Zero && _watchedHandoffs.TryAdd(formerHolder.Resource, true))
         {
             try
             {
-                await Task.Delay(left + TimeSpan.FromMilliseconds(1), _clock).ConfigureAwait(false);
-                _watchedHandoffs.TryRemove(giver.Resource, out _);
-                left = TimeSpan.FromMilliseconds((long)await _script.RunAsync("reassign", giver).ConfigureAwait(false));
+                await Task.Delay(delay + TimeSpan.FromMilliseconds(1), _clock).ConfigureAwait(false);
+                _watchedHandoffs.TryRemove(formerHolder.Resource, out _);
+                var reply = await _script.RunAsync("reassign", formerHolder).ConfigureAwait(false);
+                delay = TimeSpan.FromMilliseconds((long)reply);
             }
             catch (Exception e)
             {
-                _telemetry.Logger.LogDebug(e, "Could not check whether a waiter confirmed the lease {Resource}.", giver.Resource);
+                _telemetry.Logger.LogDebug(e, "Could not check whether a waiter confirmed the lease {Resource}.", formerHolder.Resource);
                 return;
             }
         }
@@ -529,10 +601,20 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>Returns true if the holder does not come from <see cref="NewOwner"/>, and so belongs to another library.</summary>
-    private bool IsForeign(string? holder, LeaseOptions options) => options.UseNameAsKey && _script.IsExclusive
-        && !(holder is { Length: > 33 } && holder[32] == '.' && Guid.TryParseExact(holder.AsSpan(0, 32), "N", out _));
+    private bool IsForeign(string? holder, LeaseOptions options)
+    {
+        if (!options.UseNameAsKey || !_script.IsExclusive)
+        {
+            return false;
+        }
 
-    private LeaseWaiter? Find(string? owner) => owner is not null && _waiters.TryGetValue(owner, out var waiter) ? waiter : null;
+        var isOwnerId = holder is { Length: > 33 }
+            && holder[32] == '.'
+            && Guid.TryParseExact(holder.AsSpan(0, 32), "N", out _);
+        return !isOwnerId;
+    }
+
+    private LeaseWaiter? Find(string? owner) => owner is null ? null : _waiters.GetValueOrDefault(owner);
 
     /// <summary>Returns a unique owner id for a call.</summary>
     /// <remarks>
@@ -546,8 +628,13 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             owner += $"!{guard.OwnerTag}";
         }
-        return _deployment.ChannelPrefix is { Length: > 0 } prefix
-            ? $"{owner}@{Convert.ToHexStringLower(Encoding.UTF8.GetBytes(prefix))}" : owner;
+        var prefix = _deployment.ChannelPrefix;
+        if (prefix.Length > 0)
+        {
+            owner += $"@{Convert.ToHexStringLower(Encoding.UTF8.GetBytes(prefix))}";
+        }
+
+        return owner;
     }
 
     /// <summary>Returns the first 32 characters of the owner ids for a shard, which are also part of the channel name.</summary>
@@ -559,14 +646,21 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         => shard == 0 ? _id : string.Create(CultureInfo.InvariantCulture, $"{_id.AsSpan(0, 30)}{shard & 0xff:x2}");
 
     private LeaseChannel ChannelAt(int shard)
-        => _channels.TryGetValue(shard, out var known) ? known
-            : _channels.GetOrAdd(shard, static (shard, queue) => new LeaseChannel(queue._deployment, queue.ProviderIdAt(shard),
-                queue.OnHandedOff, () => queue.Resynchronise(null), queue._telemetry.Logger), this);
+        => _channels.GetOrAdd(shard, static (index, queue) => queue.CreateChannel(index), this);
+
+    private LeaseChannel CreateChannel(int shard)
+        => new(_deployment, ProviderIdAt(shard), OnHandedOff, () => Resynchronise(resource: null), _telemetry.Logger);
 
     /// <summary>Returns true if a waiter keeps waiting after a failed attempt.</summary>
-    private static bool IsWorthRetrying(Exception failure) => failure is CoordinationException
-        ? RedisFailure.Of(failure) != RedisFailureKind.Final
-        : failure is RedisException or RedisCommandException or TimeoutException;
+    private static bool IsWorthRetrying(Exception failure)
+    {
+        if (failure is CoordinationException)
+        {
+            return RedisFailure.Of(failure) != RedisFailureKind.Final;
+        }
+
+        return failure is RedisException or RedisCommandException or TimeoutException;
+    }
 
     /// <exception cref="RedisUnavailableException">The server did not confirm the subscription.</exception>
     private async Task ListenAsync(
@@ -574,7 +668,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     {
         try
         {
-            await channel.ListenAsync(connection).WaitAsync(TimerTime(timeout), _clock, cancellationToken).ConfigureAwait(false);
+            await channel.ListenAsync(connection).WaitAsync(ClampToTimer(timeout), _clock, cancellationToken).ConfigureAwait(false);
         }
         catch (TimeoutException e) when (e is not RedisTimeoutException)
         {
@@ -596,7 +690,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>Limits a time to the range that timers accept. No attempt takes longer than a day.</summary>
-    private static TimeSpan TimerTime(TimeSpan time) => time > TimeSpan.Zero ? Min(time, TimeSpan.FromDays(1)) : TimeSpan.Zero;
+    private static TimeSpan ClampToTimer(TimeSpan time) => time > TimeSpan.Zero ? Min(time, TimeSpan.FromDays(1)) : TimeSpan.Zero;
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
@@ -631,8 +725,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
         public void EndWrite() => Interlocked.Decrement(ref _unansweredWrites);
 
-        protected override async Task<bool> RenewAsync() => queue.OnRenewed(waiter, await queue._script.RunAsync("renew", waiter)
-            .ConfigureAwait(false));
+        protected override async Task<bool> RenewAsync()
+        {
+            var reply = await queue._script.RunAsync("renew", waiter).ConfigureAwait(false);
+            return queue.OnRenewed(waiter, reply);
+        }
 
         protected override Task ReleaseAsync()
             => queue.TryHandOffLocally(waiter, this) ? Task.CompletedTask : queue.ReleaseAsync(waiter);

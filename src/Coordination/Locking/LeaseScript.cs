@@ -32,7 +32,10 @@ internal sealed class LeaseScript
     /// <param name="deployment">The deployment that stores the leases.</param>
     public LeaseScript(RedisDeployment deployment)
         : this(deployment, s_exclusive)
-        => (_group, _groupIfFull) = (new(s_exclusive), new(s_exclusive.EvenIfFull));
+    {
+        _group = new ScriptGroup(s_exclusive);
+        _groupIfFull = new ScriptGroup(s_exclusive.EvenIfFull);
+    }
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
@@ -44,7 +47,11 @@ internal sealed class LeaseScript
     /// <param name="limit">The maximum number of permits in use. It is ignored for exclusive and shared leases.</param>
     public LeaseScript(RedisDeployment deployment, string kind, string? wanted, int limit = 0)
         : this(deployment, s_permits)
-        => (_kind, _wanted, _limit) = (kind, wanted, limit);
+    {
+        _kind = kind;
+        _wanted = wanted;
+        _limit = limit;
+    }
 
     /// <summary>Gets the script, for callers that send it themselves.</summary>
     public RedisScript Script { get; }
@@ -55,13 +62,20 @@ internal sealed class LeaseScript
     /// <summary>Returns the keys of a lease in the order that the script expects.</summary>
     public RedisKey[] KeysOf(string resource, LeaseOptions options)
     {
-        var keys = _kind is null ? LeaseKeys.Of(resource, options) : new LeaseKeys(resource);
-        return _kind is null
-            ? [keys.Lease, keys.Queue, keys.Fence]
-            : [
-                keys.Companion($"{_kind}:holders"), keys.Companion($"{_kind}:permits"),
-                keys.Companion($"{_kind}:queue"), keys.Companion($"{_kind}:fence"),
-            ];
+        if (IsExclusive)
+        {
+            var exclusive = LeaseKeys.Of(resource, options);
+            return [exclusive.Lease, exclusive.Queue, exclusive.Fence];
+        }
+
+        var keys = new LeaseKeys(resource);
+        return
+        [
+            keys.Companion($"{_kind}:holders"),
+            keys.Companion($"{_kind}:permits"),
+            keys.Companion($"{_kind}:queue"),
+            keys.Companion($"{_kind}:fence"),
+        ];
     }
 
     /// <summary>Returns the arguments of an operation.</summary>
@@ -71,8 +85,13 @@ internal sealed class LeaseScript
     public RedisValue[] Arguments(string operation, LeaseWaiter waiter, bool enqueue = true)
     {
         var options = waiter.Options;
-        var (timeout, ttl) = ((long)options.HandoffTimeout.TotalMilliseconds, (long)options.Ttl.TotalMilliseconds);
-        timeout = enqueue ? timeout : -timeout;
+        var ttl = (long)options.Ttl.TotalMilliseconds;
+        var timeout = (long)options.HandoffTimeout.TotalMilliseconds;
+        if (!enqueue)
+        {
+            timeout = -timeout;
+        }
+
         if (_kind is not null)
         {
             var wanted = _wanted.IsNull ? options.Weight : _wanted;
@@ -84,8 +103,12 @@ internal sealed class LeaseScript
     /// <summary>Returns the holder in the format that <c>lease.lua</c> expects.</summary>
     public static string HolderOf(LeaseWaiter waiter)
     {
-        var holder = waiter.Lease is not { } lease ? waiter.Owner
-            : string.Create(CultureInfo.InvariantCulture, $"{waiter.Owner}:{lease.FencingToken}");
+        var holder = waiter.Owner;
+        if (waiter.Lease is { } lease)
+        {
+            holder = string.Create(CultureInfo.InvariantCulture, $"{holder}:{lease.FencingToken}");
+        }
+
         return waiter.Predecessor is { } predecessor ? $"{holder} {predecessor}" : holder;
     }
 
@@ -185,17 +208,19 @@ internal readonly record struct AcquireReply
                 Permit = reply.Length > 4 ? (int)reply[4] : 0,
             };
         }
-        var left = (long)reply[1];
+        var ttlMilliseconds = (long)reply[1];
         var holder = (string)reply[5]!;
+        var colon = holder.LastIndexOf(':');
+        var owner = colon > 0 ? holder[..colon] : null;
         return new AcquireReply
         {
             // A client that does not use this library may set a lease that never expires. In that case, check again after the maximum TTL.
-            ExpiresIn = left < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(left + 1),
-            NeverExpires = left < 0,
+            ExpiresIn = ttlMilliseconds < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(ttlMilliseconds + 1),
+            NeverExpires = ttlMilliseconds < 0,
             QueuePosition = (int)reply[2],
             WasQueued = (int)reply[3] == 1,
             QueueToken = (long)reply[4],
-            Holder = holder.LastIndexOf(':') is var end and > 0 ? holder[..end] : null,
+            Holder = owner,
         };
     }
 }

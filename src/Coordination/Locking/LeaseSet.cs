@@ -29,7 +29,11 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
     /// <summary>Releases all leases. Does not throw if Redis is unavailable; the leases then expire on their own.</summary>
-    public ValueTask DisposeAsync() => new(Task.WhenAll(_leases.Select(lease => lease.DisposeAsync().AsTask())));
+    public ValueTask DisposeAsync()
+    {
+        var releases = _leases.Select(lease => lease.DisposeAsync().AsTask());
+        return new ValueTask(Task.WhenAll(releases));
+    }
 
     internal static async Task<LeaseSet> AcquireAsync(
         ILeaseProvider provider, IEnumerable<string> resources, LeaseOptions options, CancellationToken cancellationToken)
@@ -43,10 +47,16 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
             // All callers use the same order, so no two of them can wait for each other.
             foreach (var resource in resources.Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal))
             {
-                var left = set.Count == 0 || options.WaitTimeout == Timeout.InfiniteTimeSpan ? options.WaitTimeout
-                    : TimeSpan.FromTicks(Math.Max(0, (options.Wait - TimeProvider.System.GetElapsedTime(start)).Ticks));
-                set._leases.Add(await provider.AcquireAsync(resource, options with { WaitTimeout = left }, cancellationToken)
-                    .ConfigureAwait(false));
+                var timeout = options.WaitTimeout;
+                if (set.Count > 0 && timeout != Timeout.InfiniteTimeSpan)
+                {
+                    var remaining = options.Wait - TimeProvider.System.GetElapsedTime(start);
+                    timeout = remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
+                }
+
+                var lease = await provider.AcquireAsync(resource, options with { WaitTimeout = timeout }, cancellationToken)
+                    .ConfigureAwait(false);
+                set._leases.Add(lease);
             }
             return set;
         }

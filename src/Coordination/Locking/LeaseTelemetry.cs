@@ -42,7 +42,8 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     public ILogger Logger { get; } = logger;
 
     /// <summary>Gets a value indicating whether the application collects the spans or metrics of <see cref="AcquireAsync"/>.</summary>
-    public static bool IsEnabled => CoordinationDiagnostics.ActivitySource.HasListeners() || s_acquisitions.Enabled || s_wait.Enabled;
+    public static bool IsEnabled
+        => CoordinationDiagnostics.ActivitySource.HasListeners() || s_acquisitions.Enabled || s_wait.Enabled;
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
@@ -126,10 +127,18 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
             lease.Resource, lease.FencingToken);
     }
 
-    private static string SpanName(string resource) => LeaseKeys.Family(resource) is { } family ? $"lease acquire {family}" : "lease acquire";
+    private static string SpanName(string resource)
+    {
+        var family = LeaseKeys.Family(resource);
+        return family is null ? "lease acquire" : $"lease acquire {family}";
+    }
 
     private void Describe(Activity? activity, string resource)
-        => activity?.SetTag("db.system.name", "redis").SetTag("redis.lock.kind", kind).SetTag("redis.lock.resource", resource);
+    {
+        activity?.SetTag("db.system.name", "redis");
+        activity?.SetTag("redis.lock.kind", kind);
+        activity?.SetTag("redis.lock.resource", resource);
+    }
 
     private void Record(Activity? activity, string outcome, TimeSpan waited)
     {

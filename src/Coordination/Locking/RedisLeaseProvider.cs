@@ -34,10 +34,14 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
     {
         ArgumentNullException.ThrowIfNull(deployment);
-        _queue = new LeaseQueue(
-            deployment, new LeaseScript(deployment), clock ?? TimeProvider.System,
-            new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance),
-            shared ?? (_ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()))));
+        if (shared is null)
+        {
+            _ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
+        }
+
+        var script = new LeaseScript(deployment);
+        var telemetry = new LeaseTelemetry("lease", logger ?? NullLogger<RedisLeaseProvider>.Instance);
+        _queue = new LeaseQueue(deployment, script, clock ?? TimeProvider.System, telemetry, shared ?? _ownWriter);
     }
 
     internal LeaseQueue Queue => _queue;

@@ -15,12 +15,14 @@ internal sealed class WaiterCount
 
     private readonly Lock _lock = new();
     private long _current;
-    private (long Count, long Until) _peak;
+    private long _peak;
+    private long _peakExpiresAt;
 
     static WaiterCount() => CoordinationDiagnostics.Meter.CreateObservableGauge(
         "redis.lock.waiters",
-        () => s_kinds.Select(kind => new Measurement<long>(kind.Value.Add(0), KeyValuePair.Create("redis.lock.kind", (object?)kind.Key))),
-        "{waiter}", "The most callers in this process that were waiting for leases at the same time, within the last 5 s.");
+        Measure,
+        "{waiter}",
+        "The most callers in this process that were waiting for leases at the same time, within the last 5 s.");
 
     public static WaiterCount Of(string kind) => s_kinds.GetOrAdd(kind, _ => new());
 
@@ -29,10 +31,24 @@ internal sealed class WaiterCount
     {
         lock (_lock)
         {
-            var (now, highest) = (Environment.TickCount64, Math.Max(_current, _current + change));
+            var now = Environment.TickCount64;
+            var highest = Math.Max(_current, _current + change);
             _current += change;
-            _peak = highest >= _peak.Count || now > _peak.Until ? (highest, now + PeakMilliseconds) : _peak;
-            return _peak.Count;
+            if (highest >= _peak || now > _peakExpiresAt)
+            {
+                _peak = highest;
+                _peakExpiresAt = now + PeakMilliseconds;
+            }
+
+            return _peak;
+        }
+    }
+
+    private static IEnumerable<Measurement<long>> Measure()
+    {
+        foreach (var (kind, count) in s_kinds)
+        {
+            yield return new Measurement<long>(count.Add(0), new KeyValuePair<string, object?>("redis.lock.kind", kind));
         }
     }
 }

@@ -39,8 +39,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     /// <summary>Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.</summary>
     public static Partitions? Parse(string text)
-        => text.Split(" partitions '", 2) is [var count, var quoted]
-            ? new(quoted[..^1], int.Parse(count, CultureInfo.InvariantCulture)) : null;
+    {
+        if (text.Split(" partitions '", 2) is not [var count, var quotedName])
+        {
+            return null;
+        }
+
+        return new Partitions(quotedName[..^1], int.Parse(count, CultureInfo.InvariantCulture));
+    }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
 
@@ -51,7 +57,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <exception cref="PartitionException">Redis has other partitions.</exception>
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
-        => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
+    {
+        if (Environment.TickCount64 < Volatile.Read(ref _validUntil))
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return new ValueTask(CompareAsync(deployment, store, cancellationToken));
+    }
 
     /// <summary>Checks the text in Redis, and notes its <see cref="FirstIndexes"/>.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
@@ -79,12 +92,23 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
         RedisKey key = $"{name}:partitions";
-        // A standby region rejects scripts, but must still serve reads.
-        var stored = store
-            ? (string?)await deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken).AsReadAsync().ConfigureAwait(false)
-            : (string?)await deployment.RunAsync(
-                key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-                .AsReadAsync().ConfigureAwait(false);
+        string? stored;
+        if (store)
+        {
+            var write = deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken);
+            stored = (string?)await write.AsReadAsync().ConfigureAwait(false);
+        }
+        else
+        {
+            // A standby region rejects scripts, but must still serve reads.
+            var read = deployment.RunAsync(
+                key,
+                database => database.StringGetAsync(key, CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken);
+            stored = await read.AsReadAsync().ConfigureAwait(false);
+        }
+
         ThrowIfOther(stored);
         if (stored is not null)
         {

@@ -34,7 +34,8 @@ public sealed record Partitions
         }
         ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, MaxCount);
-        (Name, Count) = (name, count);
+        Name = name;
+        Count = count;
     }
 
     /// <summary>Gets the name that is used in hash tags.</summary>
@@ -63,5 +64,9 @@ public sealed record Partitions
     internal string TagOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{{{Name}:{number}}}");
 
     /// <summary>Returns the partition key of an id.</summary>
-    internal static string KeyIn(string id) => id.IndexOf('/', StringComparison.Ordinal) is var slash and >= 0 ? id[..slash] : id;
+    internal static string KeyIn(string id)
+    {
+        var slash = id.IndexOf('/', StringComparison.Ordinal);
+        return slash < 0 ? id : id[..slash];
+    }
 }

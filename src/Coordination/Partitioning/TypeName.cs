@@ -14,8 +14,12 @@ internal static class TypeName
             throw new InvalidOperationException($"The type {type} has no usable name. Use a record of your own, or configure its Name.");
         }
         var name = configured ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
-        return string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}')
-            ? throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.") : name;
+        if (string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}'))
+        {
+            throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.");
+        }
+
+        return name;
     }
 
     /// <exception cref="InvalidOperationException">A derived type has settings, which only the root of its hierarchy can have.</exception>

@@ -35,13 +35,15 @@ internal static class ChannelEnvelope
         {
             using var document = JsonDocument.Parse(payload);
             var root = document.RootElement;
-            if (Text(root, StreamFields.EventType) is var type && type != channel.Name)
+            var type = Text(root, StreamFields.EventType);
+            if (type != channel.Name)
             {
                 throw new StreamDecodeException($"unknown message type '{type}'");
             }
             var value = root.GetProperty(Data).Deserialize(channel.Json) ?? throw new StreamDecodeException("the message is empty");
-            ActivityContext.TryParse(
-                Text(root, StreamFields.TraceParent), Text(root, StreamFields.TraceState), isRemote: true, out var context);
+            var traceParent = Text(root, StreamFields.TraceParent);
+            var traceState = Text(root, StreamFields.TraceState);
+            ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
             return (value, Text(root, StreamFields.EventId) ?? "", context);
         }
         catch (Exception e)

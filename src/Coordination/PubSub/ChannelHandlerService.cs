@@ -13,17 +13,18 @@ internal sealed class ChannelHandlerService<T, THandler>(
     where THandler : IChannelHandler<T>
 {
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_startupWait = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_startTimeout = TimeSpan.FromSeconds(2);
 
     private readonly SemaphoreSlim _oneAtATime = new(1);
     private readonly TaskCompletionSource _attempted = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private bool _hasFailed;
 
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
         await base.StartAsync(cancellationToken).ConfigureAwait(false);
         // Wait briefly, so that the handler receives the messages that follow the start.
-        await _attempted.Task.WaitAsync(region.IsDisconnected ? TimeSpan.Zero : s_startupWait, cancellationToken)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var timeout = region.IsDisconnected ? TimeSpan.Zero : s_startTimeout;
+        await _attempted.Task.WaitAsync(timeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempted.TrySetResult();
     }
 
@@ -34,23 +35,31 @@ internal sealed class ChannelHandlerService<T, THandler>(
         => InScopeAsync(handler => handler.HandleGapAsync(gap, cancellationToken));
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
+        => Loop.KeepRunningAsync(s_retryInterval, clock, () => SubscribeAsync(stoppingToken), OnFailed, stoppingToken);
+
+    private async Task SubscribeAsync(CancellationToken stopping)
     {
-        var level = LogLevel.Warning;
-        return Loop.KeepRunningAsync(s_retryInterval, clock, async () =>
+        var subscription = await channels.SubscribeAsync(this, stopping).ConfigureAwait(false);
+        await using var disposal = subscription.ConfigureAwait(false);
+
+        var isLate = !_attempted.TrySetResult();
+        if (isLate)
         {
-            var subscription = await channels.SubscribeAsync(this, stoppingToken).ConfigureAwait(false);
-            await using var disposal = subscription.ConfigureAwait(false);
-            if (!_attempted.TrySetResult())
-            {
-                await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stoppingToken).ConfigureAwait(false);
-            }
-            await Task.Delay(Timeout.Infinite, stoppingToken).ConfigureAwait(false);
-        }, e =>
-        {
-            _attempted.TrySetResult();
-            logger.Log(level, "The handler for {MessageType} is not subscribed yet, and keeps trying: {Reason}", typeof(T).Name, e.Message);
-            level = LogLevel.Debug;
-        }, stoppingToken);
+            await HandleGapAsync(new ChannelGap(ChannelGapReason.Interrupted, 0), stopping).ConfigureAwait(false);
+        }
+
+        await Task.Delay(Timeout.Infinite, stopping).ConfigureAwait(false);
+    }
+
+    private void OnFailed(Exception failure)
+    {
+        _attempted.TrySetResult();
+        logger.Log(
+            _hasFailed ? LogLevel.Debug : LogLevel.Warning,
+            "The handler for {MessageType} is not subscribed yet, and keeps trying: {Reason}",
+            typeof(T).Name,
+            failure.Message);
+        _hasFailed = true;
     }
 
     private async Task InScopeAsync(Func<THandler, Task> callAsync)

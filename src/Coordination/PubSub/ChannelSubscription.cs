@@ -13,18 +13,18 @@ namespace AspireRedis.Coordination;
 /// <param name="whenMoved">
 /// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel never moves.
 /// </param>
-/// <param name="topic">The channel.</param>
+/// <param name="channel">The channel.</param>
 /// <param name="handler">The message handler.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
-    Func<IConnectionMultiplexer> connect, Func<Task>? whenMoved, ChannelType topic, IChannelHandler<T> handler, ILogger logger)
+    Func<IConnectionMultiplexer> connect, Func<Task>? whenMoved, ChannelType channel, IChannelHandler<T> handler, ILogger logger)
     : IAsyncDisposable
     where T : class
 {
-    private static readonly TimeSpan s_endBound = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_again = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan s_stopTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(50);
 
-    private readonly ChannelBuffer _buffer = new(topic.Capacity);
+    private readonly ChannelBuffer _buffer = new(channel.Capacity);
     private readonly CancellationTokenSource _ending = new();
     private IConnectionMultiplexer? _connection;
     private SubscriptionWatch? _watch;
@@ -39,13 +39,13 @@ internal sealed class ChannelSubscription<T>(
         {
             try
             {
-                await SubscribeAsync(connect(), isBack: false).ConfigureAwait(false);
+                await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
             }
             catch (Exception e) when (whenMoved is not null && RedisFailure.IsOnOtherNode(e) && !_ending.IsCancellationRequested)
             {
                 // The slot has just moved to another node.
                 await LeaveAsync(null).ConfigureAwait(false);
-                await Task.Delay(s_again).ConfigureAwait(false);
+                await Task.Delay(s_retryInterval).ConfigureAwait(false);
             }
         }
         if (_ending.IsCancellationRequested)
@@ -55,7 +55,10 @@ internal sealed class ChannelSubscription<T>(
             return;
         }
         _handling = Background.Run(HandleAllAsync);
-        _following = whenMoved is null ? Task.CompletedTask : Background.Run(() => FollowAsync(whenMoved));
+        if (whenMoved is not null)
+        {
+            _following = Background.Run(() => FollowAsync(whenMoved));
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -65,20 +68,20 @@ internal sealed class ChannelSubscription<T>(
             return;
         }
         await _ending.CancelAsync().ConfigureAwait(false);
-        await Task.WhenAny(_following, Task.Delay(s_endBound)).ConfigureAwait(false);
+        await Task.WhenAny(_following, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
         await LeaveAsync(_queue).ConfigureAwait(false);
         _buffer.End();
-        await Task.WhenAny(_handling, Task.Delay(s_endBound)).ConfigureAwait(false);
+        await Task.WhenAny(_handling, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
     }
 
-    private async Task SubscribeAsync(IConnectionMultiplexer connection, bool isBack)
+    private async Task SubscribeAsync(IConnectionMultiplexer connection, bool isResubscription)
     {
         _watch = new SubscriptionWatch(connection, () => _buffer.AddGap(ChannelGapReason.Interrupted, 0), logger);
         _connection = connection;
         // StackExchange.Redis keeps the order of messages, but its queue has no size limit. Move messages to the limited buffer
         // immediately.
-        var queue = await connection.GetSubscriber().SubscribeAsync(topic.Channel, CommandFlags.DemandMaster).ConfigureAwait(false);
-        if (isBack)
+        var queue = await connection.GetSubscriber().SubscribeAsync(channel.Channel, CommandFlags.DemandMaster).ConfigureAwait(false);
+        if (isResubscription)
         {
             _buffer.AddGap(ChannelGapReason.Interrupted, 0);
         }
@@ -86,7 +89,7 @@ internal sealed class ChannelSubscription<T>(
         {
             if (!_buffer.Add(message.Message))
             {
-                ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "dropped"));
+                ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "dropped"));
             }
         });
         _queue = queue;
@@ -100,25 +103,27 @@ internal sealed class ChannelSubscription<T>(
     {
         while (!_ending.IsCancellationRequested)
         {
-            var again = moved();
+            var nextCheck = moved();
             try
             {
-                if (connect() is var connection && connection != _connection)
+                var connection = connect();
+                if (connection != _connection)
                 {
                     var former = _queue;
                     _queue = null;
                     await LeaveAsync(former).ConfigureAwait(false);
-                    await SubscribeAsync(connection, isBack: true).ConfigureAwait(false);
+                    await SubscribeAsync(connection, isResubscription: true).ConfigureAwait(false);
                 }
             }
             catch (Exception e)
             {
-                logger.LogDebug(e, "Could not subscribe to channel {Channel} again after it moved to another node. This will be retried.", topic.Name);
+                logger.LogDebug(e, "Could not subscribe to channel {Channel} again after it moved to another node. This will be retried.", channel.Name);
                 await LeaveAsync(null).ConfigureAwait(false);
                 _connection = null;
-                again = Task.Delay(s_again);
+                nextCheck = Task.Delay(s_retryInterval);
             }
-            await Task.WhenAny(again, Task.Delay(Timeout.Infinite, _ending.Token)).ConfigureAwait(false);
+
+            await Task.WhenAny(nextCheck, Task.Delay(Timeout.Infinite, _ending.Token)).ConfigureAwait(false);
         }
     }
 
@@ -135,11 +140,11 @@ internal sealed class ChannelSubscription<T>(
                     await HandleAsync(payload).ConfigureAwait(false);
                     continue;
                 }
-                ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(topic.Name, gap.Reason));
+                ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
                 if (gap.Reason == ChannelGapReason.Overflow)
                 {
                     logger.LogWarning("Dropped {Dropped} messages of channel {Channel}, because the handler is too slow.", gap.Dropped,
-                        topic.Name);
+                        channel.Name);
                 }
                 await handler.HandleGapAsync(gap, _ending.Token).ConfigureAwait(false);
             }
@@ -149,7 +154,7 @@ internal sealed class ChannelSubscription<T>(
             }
             catch (Exception e)
             {
-                logger.LogWarning(e, "The handler of channel {Channel} failed to handle a gap.", topic.Name);
+                logger.LogWarning(e, "The handler of channel {Channel} failed to handle a gap.", channel.Name);
             }
         }
     }
@@ -162,19 +167,19 @@ internal sealed class ChannelSubscription<T>(
         ActivityContext publisher;
         try
         {
-            (message, id, publisher) = ChannelEnvelope.Read(topic, payload);
+            (message, id, publisher) = ChannelEnvelope.Read(channel, payload);
         }
         catch (StreamDecodeException e)
         {
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "unreadable"));
-            logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", topic.Name, e.Message);
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "unreadable"));
+            logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", channel.Name, e.Message);
             return;
         }
         using var activity = StartActivity(id, publisher);
         try
         {
             await handler.HandleAsync((T)message, _ending.Token).ConfigureAwait(false);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "handled"));
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "handled"));
         }
         catch (OperationCanceledException) when (_ending.IsCancellationRequested)
         {
@@ -183,8 +188,12 @@ internal sealed class ChannelSubscription<T>(
         catch (Exception e)
         {
             activity.Fail(e);
-            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(topic.Name, "failed"));
-            logger.LogWarning(e, "The handler of channel {Channel} failed to handle message {MessageId}. The message will not be delivered again.", topic.Name,
+            ChannelMetrics.Received.Add(1, ChannelMetrics.Outcome(channel.Name, "failed"));
+            logger.LogWarning(
+                e,
+                "The handler of channel {Channel} failed to handle message {MessageId}. "
+                + "The message will not be delivered again.",
+                channel.Name,
                 id);
         }
     }
@@ -197,11 +206,11 @@ internal sealed class ChannelSubscription<T>(
         }
         // The publisher's span is both the parent and a link, as for streams.
         var activity = CoordinationDiagnostics.ActivitySource.StartActivity(ActivityKind.Consumer, publisher,
-            links: publisher == default ? null : [new ActivityLink(publisher)], name: $"process {topic.Name}");
+            links: publisher == default ? null : [new ActivityLink(publisher)], name: $"process {channel.Name}");
         activity?.SetTag("messaging.system", "redis");
         activity?.SetTag("messaging.operation.type", "process");
-        activity?.SetTag("messaging.operation.name", topic.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
-        activity?.SetTag("messaging.destination.name", topic.Name);
+        activity?.SetTag("messaging.operation.name", channel.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
+        activity?.SetTag("messaging.destination.name", channel.Name);
         activity?.SetTag("messaging.message.id", id);
         return activity;
     }
@@ -209,13 +218,18 @@ internal sealed class ChannelSubscription<T>(
     private async Task LeaveAsync(ChannelMessageQueue? queue)
     {
         _watch?.Dispose();
+        if (queue is null)
+        {
+            return;
+        }
+
         try
         {
-            await (queue?.UnsubscribeAsync() ?? Task.CompletedTask).WaitAsync(s_endBound).ConfigureAwait(false);
+            await queue.UnsubscribeAsync().WaitAsync(s_stopTimeout).ConfigureAwait(false);
         }
         catch (Exception e) when (e is ObjectDisposedException or TimeoutException || e.IsRedisError())
         {
-            logger.LogDebug(e, "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.", topic.Name);
+            logger.LogDebug(e, "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.", channel.Name);
         }
     }
 }

@@ -21,11 +21,15 @@ internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, Js
     public (byte[] Payload, Activity? Span) Prepare(object value, Activity? parent)
     {
         var id = Guid.CreateVersion7().ToString();
-        var span = CoordinationDiagnostics.StartDetached($"send {Name}", ActivityKind.Producer, parent, new TagList
+        var tags = new TagList
         {
-            { "messaging.system", "redis" }, { "messaging.operation.type", "send" }, { "messaging.destination.name", Name },
-            { "messaging.operation.name", IsSharded ? "SPUBLISH" : "PUBLISH" }, { "messaging.message.id", id },
-        });
+            { "messaging.system", "redis" },
+            { "messaging.operation.type", "send" },
+            { "messaging.destination.name", Name },
+            { "messaging.operation.name", IsSharded ? "SPUBLISH" : "PUBLISH" },
+            { "messaging.message.id", id },
+        };
+        var span = CoordinationDiagnostics.StartDetached($"send {Name}", ActivityKind.Producer, parent, tags);
         // If nothing listens to the spans of this library, the message carries the caller's trace context.
         return (ChannelEnvelope.Write(this, value, id, span ?? parent), span);
     }
@@ -46,7 +50,12 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> con
         OptionRange.Check(options.Capacity, 1, int.MaxValue, nameof(options.Capacity));
         // The name of a channel may contain a hash tag, which selects the shard of a sharded channel.
         var name = string.IsNullOrWhiteSpace(options.Name) ? TypeName.Of(type, options.Name) : options.Name;
-        return _names.GetOrAdd(name, type) is var other && other != type ? throw TypeName.Clash(name, other, type)
-            : new ChannelType(name, options.Sharded, options.Capacity, json.GetTypeInfo(type));
+        var owner = _names.GetOrAdd(name, type);
+        if (owner != type)
+        {
+            throw TypeName.Clash(name, owner, type);
+        }
+
+        return new ChannelType(name, options.Sharded, options.Capacity, json.GetTypeInfo(type));
     }
 }

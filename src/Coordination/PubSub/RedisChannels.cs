@@ -15,9 +15,13 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         var (payload, span) = type.Prepare(message, Activity.Current);
         try
         {
-            await ValueLimit.CheckAsync(deployment.PrimaryOf(SlotKeyOf(type)), [payload], cancellationToken).ConfigureAwait(false);
-            await deployment.RunAsync(SlotKeyOf(type), database => database.PublishAsync(type.Channel, payload, CommandFlags.DemandMaster),
-                repeatable: false, cancellationToken).ConfigureAwait(false);
+            var key = SlotKeyOf(type);
+            await ValueLimit.CheckAsync(deployment.PrimaryOf(key), [payload], cancellationToken).ConfigureAwait(false);
+            await deployment.RunAsync(
+                key,
+                database => database.PublishAsync(type.Channel, payload, CommandFlags.DemandMaster),
+                repeatable: false,
+                cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -49,7 +53,8 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         catch (Exception e)
         {
             await subscription.DisposeAsync().ConfigureAwait(false);
-            if (!cancellationToken.IsCancellationRequested && (e is TimeoutException || RedisFailure.Of(e) != RedisFailureKind.Final))
+            var isOutage = e is TimeoutException || RedisFailure.Of(e) != RedisFailureKind.Final;
+            if (isOutage && !cancellationToken.IsCancellationRequested)
             {
                 // The server may still confirm the subscription later. Such a subscription does no harm, because it has no handler.
                 throw new RedisUnavailableException(e);

@@ -12,9 +12,9 @@ internal sealed class ConcurrencyRateLimiter(
     protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
     {
         using var timeout = new CancellationTokenSource(limit.DecisionTimeout, Clock);
-        using var cancelled = cancellationToken.CanBeCanceled
-            ? cancellationToken.UnsafeRegister(static source => ((CancellationTokenSource)source!).Cancel(), timeout)
-            : default;
+        using var cancelled = cancellationToken.UnsafeRegister(
+            static source => ((CancellationTokenSource)source!).Cancel(),
+            timeout);
         try
         {
             return await AcquireAsync(permits, TimeSpan.Zero, timeout.Token).ConfigureAwait(false);
@@ -47,10 +47,26 @@ internal sealed class ConcurrencyRateLimiter(
 
     private async Task<RateLimitDecision> AcquireAsync(int permits, TimeSpan wait, CancellationToken cancellationToken)
     {
-        var options = new LeaseOptions { Ttl = limit.LeaseTtl, WaitTimeout = wait, Weight = permits, EvenIfFull = limit.EvenIfFull };
+        var options = new LeaseOptions
+        {
+            Ttl = limit.LeaseTtl,
+            WaitTimeout = wait,
+            Weight = permits,
+            EvenIfFull = limit.EvenIfFull,
+        };
         var lease = await leases.TryAcquireAsync(Key, options, cancellationToken).ConfigureAwait(false);
-        return lease is null ? default
+        if (lease is null)
+        {
+            return default;
+        }
+
+        return new RateLimitDecision
+        {
+            IsPermitted = true,
+
             // For concurrency limits, the script returns the number of remaining permits in this field.
-            : new RateLimitDecision { IsPermitted = true, Remaining = lease.Permit, Release = () => _ = lease.DisposeAsync().AsTask() };
+            Remaining = lease.Permit,
+            Release = () => _ = lease.DisposeAsync().AsTask(),
+        };
     }
 }

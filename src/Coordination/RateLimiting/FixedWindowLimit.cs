@@ -29,7 +29,9 @@ public sealed record FixedWindowLimit : TimedRateLimit
     internal override RateLimiter CreateLocal()
         => new FixedWindowRateLimiter(new FixedWindowRateLimiterOptions
         {
-            PermitLimit = LocalPermits, Window = Window, AutoReplenishment = false,
+            PermitLimit = LocalPermits,
+            Window = Window,
+            AutoReplenishment = false,
         });
 
     internal override void Validate()

@@ -9,9 +9,7 @@ namespace AspireRedis.Coordination;
 internal sealed class LocalLimits : IAsyncDisposable
 {
     // .NET disposes a local limiter a few seconds after all its permits are available again.
-    private readonly Lazy<PartitionedRateLimiter<(string Key, RedisRateLimit Limit)>> _limiters = new(static ()
-        => PartitionedRateLimiter.Create<(string Key, RedisRateLimit Limit), (string Key, RedisRateLimit Limit)>(
-            static partition => RateLimitPartition.Get(partition, static p => p.Limit.CreateLocal())));
+    private readonly Lazy<PartitionedRateLimiter<Partition>> _limiters = new(CreateLimiters);
 
     /// <summary>Makes a decision without Redis.</summary>
     /// <param name="key">The key of the partition.</param>
@@ -19,7 +17,7 @@ internal sealed class LocalLimits : IAsyncDisposable
     /// <param name="permits">The number of requested permits.</param>
     public RateLimitDecision Decide(string key, RedisRateLimit limit, int permits)
     {
-        var partition = (key, limit);
+        var partition = new Partition(key, limit);
         // A local limiter throws an exception if this number exceeds its limit. A request for zero permits returns its current state.
         var isPossible = permits <= limit.LocalPermits;
         var lease = _limiters.Value.AttemptAcquire(partition, isPossible ? permits : 0);
@@ -29,15 +27,26 @@ internal sealed class LocalLimits : IAsyncDisposable
             // Only permits from a concurrency limit need to be returned. Other limits replenish their permits over time.
             lease.Dispose();
         }
+
+        var retryAfter = isPossible ? RetryAfterOf(lease) : limit.Span;
         return new RateLimitDecision
         {
             Source = RateLimitSource.Local,
             IsPermitted = isPossible && lease.IsAcquired,
             Remaining = _limiters.Value.GetStatistics(partition)?.CurrentAvailablePermits ?? 0,
-            RetryAfter = !isPossible ? limit.Span : lease.TryGetMetadata(MetadataName.RetryAfter, out var after) ? after : null,
+            RetryAfter = retryAfter,
             Release = isHeld ? lease.Dispose : null,
         };
     }
 
     public ValueTask DisposeAsync() => _limiters.IsValueCreated ? _limiters.Value.DisposeAsync() : default;
+
+    private static PartitionedRateLimiter<Partition> CreateLimiters()
+        => PartitionedRateLimiter.Create<Partition, Partition>(
+            partition => RateLimitPartition.Get(partition, key => key.Limit.CreateLocal()));
+
+    private static TimeSpan? RetryAfterOf(RateLimitLease lease)
+        => lease.TryGetMetadata(MetadataName.RetryAfter, out var retryAfter) ? retryAfter : null;
+
+    private readonly record struct Partition(string Key, RedisRateLimit Limit);
 }

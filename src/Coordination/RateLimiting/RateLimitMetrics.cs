@@ -17,8 +17,9 @@ internal sealed class RateLimitMetrics(string policy)
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
         "redis.ratelimit.decision.duration", "Duration of calls to acquire permits, including the time in the queue.");
 
-    private static readonly KeyValuePair<string, object?>[] s_sources =
-        [.. Enum.GetNames<RateLimitSource>().Select(n => new KeyValuePair<string, object?>("redis.ratelimit.source", n.ToLowerInvariant()))];
+    private static readonly KeyValuePair<string, object?>[] s_sources = Enum.GetNames<RateLimitSource>()
+        .Select(name => new KeyValuePair<string, object?>("redis.ratelimit.source", name.ToLowerInvariant()))
+        .ToArray();
 
     private static readonly KeyValuePair<string, object?> s_permitted = new("redis.ratelimit.outcome", "permitted");
     private static readonly KeyValuePair<string, object?> s_rejected = new("redis.ratelimit.outcome", "rejected");

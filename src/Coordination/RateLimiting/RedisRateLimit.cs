@@ -14,7 +14,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public abstract record RedisRateLimit
 {
-    private const int MaxPolicy = 64;
+    private const int MaxPolicyLength = 64;
 
     private protected RedisRateLimit()
     {
@@ -74,10 +74,12 @@ public abstract record RedisRateLimit
     /// <exception cref="ArgumentException">An option is out of range. The message names the option.</exception>
     internal virtual void Validate()
     {
-        if (Policy is null || Policy.Length is 0 or > MaxPolicy || !Policy.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-'))
+        if (Policy is null
+            || Policy.Length is 0 or > MaxPolicyLength
+            || !Policy.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-'))
         {
             throw new ArgumentException(
-                $"{GetType().Name}.{nameof(Policy)} must be 1 to {MaxPolicy} letters, digits, '.', '_' and '-'.", nameof(Policy));
+                $"{GetType().Name}.{nameof(Policy)} must be 1 to {MaxPolicyLength} letters, digits, '.', '_' and '-'.", nameof(Policy));
         }
         Check(nameof(QueueLimit), QueueLimit, QueueLimit >= 0, "must not be negative");
         Check(nameof(QueueTimeout), QueueTimeout, QueueTimeout > TimeSpan.Zero && QueueTimeout <= TimeSpan.FromDays(1),

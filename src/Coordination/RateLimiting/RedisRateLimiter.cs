@@ -25,7 +25,12 @@ internal abstract class RedisRateLimiter : RateLimiter
         RedisRateLimit limit, string key, Func<RedisAvailability> availabilityOf, LocalLimits locals, RateLimitMetrics metrics,
         TimeProvider clock)
     {
-        (_limit, Key, _availabilityOf, _locals, _metrics, Clock) = (limit, key, availabilityOf, locals, metrics, clock);
+        _limit = limit;
+        _availabilityOf = availabilityOf;
+        _locals = locals;
+        _metrics = metrics;
+        Key = key;
+        Clock = clock;
         _lastUse = clock.GetTimestamp();
         _remaining = limit.MaxPermits;
     }
@@ -95,9 +100,13 @@ internal abstract class RedisRateLimiter : RateLimiter
     {
         lock (Gate)
         {
-            var isRemoved = Waiting.Remove(waiter.Number);
-            _queued -= isRemoved ? waiter.Permits : 0;
-            return isRemoved;
+            if (!Waiting.Remove(waiter.Number))
+            {
+                return false;
+            }
+
+            _queued -= waiter.Permits;
+            return true;
         }
     }
 
@@ -140,7 +149,8 @@ internal abstract class RedisRateLimiter : RateLimiter
             return decision;
         }
         // In a standby region, the caller needs the exception, because it names the active region.
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e is not RegionNotActiveException
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested
+            && e is not RegionNotActiveException
             && (e is OperationCanceledException || e.IsRedisError()))
         {
             availability.ReportFailure(start, e);
@@ -161,7 +171,16 @@ internal abstract class RedisRateLimiter : RateLimiter
             Interlocked.Increment(ref decision.IsPermitted ? ref _succeeded : ref _failed);
             _metrics.Decided(decision.IsPermitted, decision.Source, Clock.GetElapsedTime(start));
             release = decision.Release;
-            return new Lease(_limit, decision, release is null ? null : () => { release(); Leave(); });
+            if (release is null)
+            {
+                return new Lease(_limit, decision, onDispose: null);
+            }
+
+            return new Lease(_limit, decision, () =>
+            {
+                release();
+                Leave();
+            });
         }
         finally
         {
@@ -260,9 +279,16 @@ internal abstract class RedisRateLimiter : RateLimiter
 
         public override bool TryGetMetadata(string metadataName, out object? metadata)
         {
-            metadata = metadataName == RateLimitMetadata.Status.Name ? Status
-                : metadataName == MetadataName.RetryAfter.Name && !decision.IsPermitted ? decision.RetryAfter
-                : null;
+            metadata = null;
+            if (metadataName == RateLimitMetadata.Status.Name)
+            {
+                metadata = GetStatus();
+            }
+            else if (metadataName == MetadataName.RetryAfter.Name && !decision.IsPermitted)
+            {
+                metadata = decision.RetryAfter;
+            }
+
             return metadata is not null;
         }
 
@@ -272,8 +298,10 @@ internal abstract class RedisRateLimiter : RateLimiter
             base.Dispose(disposing);
         }
 
-        private RateLimitStatus Status
-            => new(limit.Policy, decision.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits, limit.Span,
-                decision.Remaining, decision.Reset, decision.Source);
+        private RateLimitStatus GetStatus()
+        {
+            var permits = decision.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits;
+            return new RateLimitStatus(limit.Policy, permits, limit.Span, decision.Remaining, decision.Reset, decision.Source);
+        }
     }
 }

@@ -47,18 +47,22 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         limit.Validate();
         var metrics = _metrics.GetOrAdd(limit.Policy, static policy => new RateLimitMetrics(policy));
         var key = KeyOf(limit.Policy, partition);
-        RedisAvailability Availability() => _availabilities.GetOrAdd(
-            _deployment.PrimaryOf((RedisKey)key).Index, static (_, all) => new RedisAvailability(all._clock, all._logger), this);
-        return limit switch
+        Func<RedisAvailability> availability = () => AvailabilityOf(key);
+        if (limit is TimedRateLimit timed)
         {
             // The key includes the type of limit, because a script cannot read the state of another type.
-            TimedRateLimit timed => new TimedRateLimiter(
-                _deployment, _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script)), timed, $"{key}:{timed.Script.Name}",
-                Availability, _locals, metrics, _clock, _logger),
-            ConcurrencyLimit concurrency => new ConcurrencyRateLimiter(
-                _queues.GetOrAdd(concurrency.PermitLimit, QueueOf), concurrency, key, Availability, _locals, metrics, _clock),
-            _ => throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit)),
-        };
+            var timedKey = $"{key}:{timed.Script.Name}";
+            var group = _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script));
+            return new TimedRateLimiter(_deployment, group, timed, timedKey, availability, _locals, metrics, _clock, _logger);
+        }
+
+        if (limit is ConcurrencyLimit concurrency)
+        {
+            var queue = _queues.GetOrAdd(concurrency.PermitLimit, QueueOf);
+            return new ConcurrencyRateLimiter(queue, concurrency, key, availability, _locals, metrics, _clock);
+        }
+
+        throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit));
     }
 
     /// <inheritdoc/>
@@ -98,8 +102,19 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     {
         var isPlain = partition.Length is > 0 and <= MaxPlainPartition
             && partition.All(c => char.IsAsciiLetterOrDigit(c) || "-_.:@%/+=".Contains(c, StringComparison.Ordinal));
-        var name = isPlain ? partition : $"~{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(partition)))}";
-        return $"ratelimit:{policy}:{{{name}}}";
+        if (isPlain)
+        {
+            return $"ratelimit:{policy}:{{{partition}}}";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(partition));
+        return $"ratelimit:{policy}:{{~{Convert.ToHexStringLower(hash)}}}";
+    }
+
+    private RedisAvailability AvailabilityOf(RedisKey key)
+    {
+        var shard = _deployment.PrimaryOf(key).Index;
+        return _availabilities.GetOrAdd(shard, static (_, owner) => new RedisAvailability(owner._clock, owner._logger), this);
     }
 
     private LeaseQueue QueueOf(int permitLimit)

@@ -50,7 +50,8 @@ public sealed record SlidingWindowLimit : TimedRateLimit
         base.Validate();
         Check(nameof(PermitLimit), PermitLimit, PermitLimit >= 1, "must be at least 1");
         CheckPeriod(nameof(Window), Window);
-        Check(nameof(Segments), Segments, Segments is null || (Segments is >= 1 and <= 1000 && Segments <= Window.TotalMilliseconds),
-            "must be between 1 and 1000, each of at least 1 ms");
+
+        var isValid = Segments is null || (Segments is >= 1 and <= 1000 && Segments <= Window.TotalMilliseconds);
+        Check(nameof(Segments), Segments, isValid, "must be between 1 and 1000, each of at least 1 ms");
     }
 }

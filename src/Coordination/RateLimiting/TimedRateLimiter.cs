@@ -36,28 +36,42 @@ internal sealed class TimedRateLimiter(
         {
             return block.Decision;
         }
-        if (!reserve && _refusal is { } refusal && permits >= refusal.Permits)
+        if (reserve || _refusal is not { } refusal || permits < refusal.Permits)
         {
-            var age = Clock.GetElapsedTime(refusal.Asked);
-            if (age < s_refusalLifetime && refusal.Decision.RetryAfter - age is { } left && left > TimeSpan.Zero)
-            {
-                return refusal.Decision with { RetryAfter = left };
-            }
+            return null;
         }
+
+        var age = Clock.GetElapsedTime(refusal.SentAt);
+        var retryAfter = refusal.Decision.RetryAfter - age;
+        if (age < s_refusalLifetime && retryAfter > TimeSpan.Zero)
+        {
+            return refusal.Decision with { RetryAfter = retryAfter };
+        }
+
         return null;
     }
 
     protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
     {
-        var asked = Clock.GetTimestamp();
+        var sentAt = Clock.GetTimestamp();
         RedisValue last = reserve && limit.CanReserve ? "1" : RedisValue.EmptyString;
         // Only one caller at a time takes a block, so that the limiter never holds two blocks.
-        var decision = permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0
-            ? await TakeBlockAsync(permits, last).WaitAsync(limit.DecisionTimeout, Clock, cancellationToken).ConfigureAwait(false)
-            : DecisionOf(await CallAsync(permits, last, cancellationToken).ConfigureAwait(false));
+        RateLimitDecision decision;
+        if (permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0)
+        {
+            decision = await TakeBlockAsync(permits, last)
+                .WaitAsync(limit.DecisionTimeout, Clock, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        else
+        {
+            var reply = await CallAsync(permits, last, cancellationToken).ConfigureAwait(false);
+            decision = DecisionOf(reply);
+        }
+
         if (decision is { IsPermitted: false, IsReserved: false })
         {
-            _refusal = new Refusal(permits, decision, asked);
+            _refusal = new Refusal(permits, decision, sentAt);
         }
         return decision;
     }
@@ -73,7 +87,8 @@ internal sealed class TimedRateLimiter(
         }
         if (!isServed)
         {
-            _ = Background.Start(() => ServeAsync(limit.CanReserve ? TimeSpan.Zero : refusal.RetryAfter ?? TimeSpan.Zero));
+            var delay = limit.CanReserve ? TimeSpan.Zero : refusal.RetryAfter ?? TimeSpan.Zero;
+            _ = Background.Start(() => ServeAsync(delay));
         }
         using var timeout = new CancellationTokenSource(limit.QueueTimeout, Clock);
         var onCancelled = cancellationToken.UnsafeRegister((_, token) => Withdraw(waiter, w => w.TryCancel(token)), null);
@@ -140,7 +155,8 @@ internal sealed class TimedRateLimiter(
     private async Task ReturnUnusedAsync(PermitBlock block)
     {
         await Task.Delay(s_blockLifetime, Clock).ConfigureAwait(false);
-        if (block.TakeAll() is var unused and > 0)
+        var unused = block.TakeAll();
+        if (unused > 0)
         {
             await ReturnAsync(unused, block.Decision.Ticket).ConfigureAwait(false);
         }
@@ -179,7 +195,7 @@ internal sealed class TimedRateLimiter(
                 }
                 else if (decision.IsPermitted || decision.Source != RateLimitSource.Redis)
                 {
-                    Give(permits, decision);
+                    Deliver(permits, decision);
                 }
                 else
                 {
@@ -215,7 +231,8 @@ internal sealed class TimedRateLimiter(
     /// Returns the first waiting caller that needs exactly this number of permits, or any number if <paramref name="permits"/> is null.
     /// Returns null if there is no such caller.
     /// </summary>
-    private PermitWaiter? Next(int? permits) => Waiting.Values.FirstOrDefault(w => permits is null || w.Permits == permits);
+    private PermitWaiter? Next(int? permits)
+        => Waiting.Values.FirstOrDefault(waiter => permits is null || waiter.Permits == permits);
 
     /// <summary>
     /// Waits until reserved permits are available, and passes them to the first caller that needs this number of permits. If there is none,
@@ -223,17 +240,22 @@ internal sealed class TimedRateLimiter(
     /// </summary>
     private async Task UseReservationAsync(int permits, RateLimitDecision reservation)
     {
-        var reserved = Clock.GetTimestamp();
-        TimeSpan left;
-        while ((left = reservation.RetryAfter!.Value - Clock.GetElapsedTime(reserved)) > TimeSpan.Zero)
+        var reservedAt = Clock.GetTimestamp();
+        while (true)
         {
-            if (!await SleepAsync(left, permits).ConfigureAwait(false))
+            var remaining = reservation.RetryAfter!.Value - Clock.GetElapsedTime(reservedAt);
+            if (remaining <= TimeSpan.Zero)
+            {
+                break;
+            }
+
+            if (!await SleepAsync(remaining, permits).ConfigureAwait(false))
             {
                 await ReturnAsync(permits, reservation.Ticket).ConfigureAwait(false);
                 return;
             }
         }
-        Give(permits, reservation with { IsPermitted = true, IsReserved = false, RetryAfter = null });
+        Deliver(permits, reservation with { IsPermitted = true, IsReserved = false, RetryAfter = null });
     }
 
     /// <summary>Waits for the given time, or until a caller leaves the queue.</summary>
@@ -250,8 +272,9 @@ internal sealed class TimedRateLimiter(
             _sleep = woken;
         }
         // Timers have a resolution of 1 ms. If the time were rounded down, the limiter would call Redis too early.
-        var whole = TimeSpan.FromMilliseconds(Math.Ceiling(Math.Min(wait.TotalMilliseconds, s_maxSleep.TotalMilliseconds)));
-        await Task.Delay(whole, Clock, woken.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var milliseconds = Math.Min(wait.TotalMilliseconds, s_maxSleep.TotalMilliseconds);
+        var delay = TimeSpan.FromMilliseconds(Math.Ceiling(milliseconds));
+        await Task.Delay(delay, Clock, woken.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (Gate)
         {
             _sleep = null;
@@ -262,7 +285,7 @@ internal sealed class TimedRateLimiter(
     /// <summary>
     /// Passes a decision to the first caller that needs this number of permits. If there is none, returns the permits to Redis.
     /// </summary>
-    private void Give(int permits, RateLimitDecision decision)
+    private void Deliver(int permits, RateLimitDecision decision)
     {
         PermitWaiter? waiter;
         lock (Gate)
@@ -325,5 +348,5 @@ internal sealed class TimedRateLimiter(
         public int TakeAll() => Interlocked.Exchange(ref _left, 0);
     }
 
-    private sealed record Refusal(int Permits, RateLimitDecision Decision, long Asked);
+    private sealed record Refusal(int Permits, RateLimitDecision Decision, long SentAt);
 }

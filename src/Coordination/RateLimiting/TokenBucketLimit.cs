@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 public sealed record TokenBucketLimit : TimedRateLimit
 {
-    private const int LongestDays = 3660;
+    private const int MaxRefillDays = 3660;
 
     private static readonly RedisScript s_script = RedisScript.Load<TokenBucketLimit>("token-bucket");
 
@@ -54,7 +54,8 @@ public sealed record TokenBucketLimit : TimedRateLimit
         Check(nameof(TokenLimit), TokenLimit, TokenLimit >= 1, "must be at least 1");
         Check(nameof(TokensPerPeriod), TokensPerPeriod, TokensPerPeriod >= 1, "must be at least 1");
         CheckPeriod(nameof(ReplenishmentPeriod), ReplenishmentPeriod);
-        Check(nameof(TokenLimit), TokenLimit, ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod <= LongestDays,
-            $"must be replenished within {LongestDays} days");
+
+        var refillDays = ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod;
+        Check(nameof(TokenLimit), TokenLimit, refillDays <= MaxRefillDays, $"must be replenished within {MaxRefillDays} days");
     }
 }

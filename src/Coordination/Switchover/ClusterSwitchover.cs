@@ -31,10 +31,10 @@ public sealed class ClusterSwitchover
     // The wait starts again if the replica reconnects to its primary.
     private const int MaxWaitsForOldVotes = 2;
 
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
     // Redis itself cancels the switchover after 5 s.
-    private static readonly TimeSpan s_promotion = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan s_promotionTimeout = TimeSpan.FromSeconds(6);
 
     private readonly TimeProvider _clock;
     private readonly ConfigurationOptions _options;
@@ -63,7 +63,7 @@ public sealed class ClusterSwitchover
     /// the pause after 5 s.
     /// </param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It has no effect once the replica has been asked to become the primary.
+    /// The token to monitor for cancellation requests. It has no effect once the replica has been requestedAt to become the primary.
     /// </param>
     /// <returns>The old primary, the new primary, and the maximum time for which writes were paused.</returns>
     /// <exception cref="SwitchoverException">The switchover failed, or the nodes did not agree on the new primary in time.</exception>
@@ -76,24 +76,29 @@ public sealed class ClusterSwitchover
         options ??= new PlannedSwitchoverOptions();
         options.Validate();
         using var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
-        var began = _clock.GetTimestamp();
+        var start = _clock.GetTimestamp();
         var links = new Dictionary<EndPoint, NodeLink>();
         try
         {
             var views = await FindNodesAsync(links, cancellationToken).ConfigureAwait(false);
-            var (from, replica) = await FindReplicaAsync(KeySlot.Of(key), views, links, cancellationToken).ConfigureAwait(false);
+            var slot = KeySlot.Of(key);
+            var (from, replica) = await FindReplicaAsync(slot, views, links, cancellationToken).ConfigureAwait(false);
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from.Address!));
-            await WaitForOldVotesToExpireAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
+
+            var replicaLink = links[replica.Address!];
+            await WaitForOldVotesToExpireAsync(replicaLink, cancellationToken).ConfigureAwait(false);
             cancellationToken.ThrowIfCancellationRequested();
-            var asked = _clock.GetTimestamp();
+
             // The replica can become the primary at any time from now on, so cancellation no longer has an effect.
-            await links[replica.Address!].ExecuteAsync(CancellationToken.None, "CLUSTER", "FAILOVER").ConfigureAwait(false);
+            var requestedAt = _clock.GetTimestamp();
+            await replicaLink.ExecuteAsync(CancellationToken.None, "CLUSTER", "FAILOVER").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("asked"));
-            await PromotedAsync(links[replica.Address!]).ConfigureAwait(false);
-            var paused = _clock.GetElapsedTime(asked);
+            await WaitForPromotionAsync(replicaLink).ConfigureAwait(false);
+            var paused = _clock.GetElapsedTime(requestedAt);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(replica.Address!));
-            await WaitForAgreementAsync(KeySlot.Of(key), replica, from, links).ConfigureAwait(false);
-            var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, _clock.GetElapsedTime(began));
+
+            await WaitForAgreementAsync(slot, replica, from, links).ConfigureAwait(false);
+            var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, _clock.GetElapsedTime(start));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for at most {Paused:0} ms.",
                 EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), paused.TotalMilliseconds);
             return result;
@@ -124,60 +129,110 @@ public sealed class ClusterSwitchover
     private async Task<List<ClusterView>> FindNodesAsync(Dictionary<EndPoint, NodeLink> links, CancellationToken cancellationToken)
     {
         var views = new List<ClusterView>();
-        var left = _options.EndPoints.ToList();
-        while (left.Count > 0)
+        var unvisited = _options.EndPoints.ToList();
+        while (unvisited.Count > 0)
         {
-            foreach (var node in left)
+            foreach (var node in unvisited)
             {
-                links.Add(node, new NodeLink(node, reachedAt: null, _options, s_bound));
+                links.Add(node, new NodeLink(node, reachedAt: null, _options, s_replyTimeout));
             }
-            var answers = await Task.WhenAll(left.Select(n => AskAsync(links[n], cancellationToken))).ConfigureAwait(false);
+            var reads = unvisited.Select(node => TryReadViewAsync(links[node], cancellationToken));
+            var answers = await Task.WhenAll(reads).ConfigureAwait(false);
             views.AddRange(answers.OfType<ClusterView>());
-            left = [.. views.SelectMany(v => v.Nodes).Where(n => !n.IsUnknown).Select(n => n.Address!).Distinct().Except(links.Keys)];
+            unvisited = views
+                .SelectMany(view => view.Nodes)
+                .Where(node => !node.IsUnknown)
+                .Select(node => node.Address!)
+                .Except(links.Keys)
+                .ToList();
         }
-        return [.. views.DistinctBy(v => v.ReporterId)];
+
+        return [.. views.DistinctBy(view => view.ReporterId)];
     }
 
-    private static async Task<ClusterView?> AskAsync(NodeLink link, CancellationToken cancellationToken)
-        => await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"])
-            .ConfigureAwait(false) is [string text] ? ClusterView.Parse(text, link.Node) : null;
+    private static async Task<ClusterView?> TryReadViewAsync(NodeLink link, CancellationToken cancellationToken)
+    {
+        var replies = await link.TryAsync(cancellationToken, ["CLUSTER", "NODES"]).ConfigureAwait(false);
+        return replies is [string text] ? ClusterView.Parse(text, link.Node) : null;
+    }
 
     /// <summary>Returns the primary that serves a slot, and the replica that is the most up to date.</summary>
     private async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(int slot, List<ClusterView> views,
         Dictionary<EndPoint, NodeLink> links, CancellationToken cancellationToken)
     {
+        var primaryView = FindViewOfPrimary(slot, views);
+        var primary = primaryView.Self;
+        if (primary.Address is null)
+        {
+            throw new SwitchoverException("The primary does not know its own address.");
+        }
+
+        var primaryRole = await NodeRole.ReadAsync(links[primary.Address], cancellationToken).ConfigureAwait(false);
+        var replicas = primaryView.Nodes.Where(node => node.PrimaryId == primary.Id && !node.IsFailed && !node.IsUnknown);
+        ClusterNodeState? best = null;
+        var bestOffset = -1L;
+        foreach (var replica in replicas)
+        {
+            var role = await NodeRole.ReadAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
+            var lag = primaryRole.Offset - role.Offset;
+            if (!role.IsLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
+            {
+                var reason = role.IsLinked ? $"{lag} bytes behind" : "not in sync";
+                throw new SwitchoverException($"Replica {replica.Name} is not ready: {reason}.");
+            }
+
+            if (role.Offset > bestOffset)
+            {
+                best = replica;
+                bestOffset = role.Offset;
+            }
+        }
+
+        if (best is null)
+        {
+            throw new SwitchoverException($"{primary.Name} has no replica that could replace it.");
+        }
+
+        return (primary, best);
+    }
+
+    /// <summary>Returns the view of the primary that serves a slot, if the cluster is able to elect a new one.</summary>
+    private ClusterView FindViewOfPrimary(int slot, List<ClusterView> views)
+    {
+        if (views.Count == 0)
+        {
+            throw new SwitchoverException("None of the cluster's nodes respond. Check the addresses and the credentials.");
+        }
+
         var claims = new SlotClaims(_clock);
-        views.ForEach(v => claims.Apply(v));
-        var owner = claims.OwnerOf(slot)
-            ?? throw new SwitchoverException(views.Count == 0 ? "None of the cluster's nodes respond. Check the addresses and the credentials."
-                : $"No node serves slot {slot}.");
-        var voters = views.SelectMany(v => v.Nodes).Where(n => n.IsPrimary && n.Slots.Count > 0).Select(n => n.Id).Distinct().ToList();
-        if (views.Count(v => voters.Contains(v.ReporterId)) <= voters.Count / 2)
+        foreach (var view in views)
+        {
+            claims.Apply(view);
+        }
+
+        var owner = claims.OwnerOf(slot) ?? throw new SwitchoverException($"No node serves slot {slot}.");
+        var voters = views
+            .SelectMany(view => view.Nodes)
+            .Where(node => node.IsPrimary && node.Slots.Count > 0)
+            .Select(node => node.Id)
+            .ToHashSet();
+        if (views.Count(view => voters.Contains(view.ReporterId)) <= voters.Count / 2)
         {
             throw new SwitchoverException("Too few primaries answer. A majority of them must vote for the new primary.");
         }
-        var own = views.Find(v => v.ReporterId == owner)
+
+        var primaryView = views.Find(view => view.ReporterId == owner)
             ?? throw new SwitchoverException("The primary of the shard does not answer. Try again when it is available.");
-        if (views.Find(v => !v.Nodes.Any(n => n.Id == owner && n.IsPrimary)) is { } other)
+        foreach (var view in views)
         {
-            throw new SwitchoverException(
-                $"Node {other.ReporterId} does not report {owner} as a primary. Try again in a moment.");
-        }
-        var primary = own.Self is { Address: not null } self ? self
-            : throw new SwitchoverException("The primary does not know its own address.");
-        var offset = (await NodeRole.ReadAsync(links[primary.Address!], cancellationToken).ConfigureAwait(false)).Offset;
-        var best = ((ClusterNodeState? Node, long Offset))(null, -1);
-        foreach (var replica in own.Nodes.Where(n => n.PrimaryId == owner && !n.IsFailed && !n.IsUnknown))
-        {
-            var (_, isLinked, reached, _) = await NodeRole.ReadAsync(links[replica.Address!], cancellationToken).ConfigureAwait(false);
-            if (!isLinked || offset - reached > PlannedSwitchoverOptions.MaxLagBytes)
+            if (!view.Nodes.Any(node => node.Id == owner && node.IsPrimary))
             {
                 throw new SwitchoverException(
-                    $"Replica {replica.Name} is not ready: {(isLinked ? $"{offset - reached} bytes behind" : "not in sync")}.");
+                    $"Node {view.ReporterId} does not report {owner} as a primary. Try again in a moment.");
             }
-            best = reached > best.Offset ? (replica, reached) : best;
         }
-        return (primary, best.Node ?? throw new SwitchoverException($"{primary.Name} has no replica that could replace it."));
+
+        return primaryView;
     }
 
     /// <summary>
@@ -186,21 +241,22 @@ public sealed class ClusterSwitchover
     /// </summary>
     private async Task WaitForOldVotesToExpireAsync(NodeLink replica, CancellationToken cancellationToken)
     {
-        TimeSpan? retry = null;
+        TimeSpan? voteLifetime = null;
         for (var waits = 0; ; waits++)
         {
-            var replies = await replica.PipelineAsync(cancellationToken, ["CLUSTER", "INFO"], ["CLIENT", "LIST", "TYPE", "master"],
+            var replies = await replica.PipelineAsync(
+                cancellationToken,
+                ["CLUSTER", "INFO"],
+                ["CLIENT", "LIST", "TYPE", "master"],
                 ["CONFIG", "GET", "cluster-node-timeout"]).ConfigureAwait(false);
-            if (!((string)replies[0]!).Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
+            var info = (string)replies[0]!;
+            if (!info.Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
             {
                 return;
             }
-            // Redis uses the same time limit: four times the node timeout, but at least four seconds.
-            retry ??= TimeSpan.FromMilliseconds(
-                4 * Math.Max(1000, long.Parse((string)((object?[])replies[2]!)[1]!, CultureInfo.InvariantCulture)));
-            var age = ((string)replies[1]!).Split(' ').Where(w => w.StartsWith("age=", StringComparison.Ordinal))
-                .Select(w => TimeSpan.FromSeconds(long.Parse(w.AsSpan(4), CultureInfo.InvariantCulture))).FirstOrDefault();
-            if (age > retry)
+            voteLifetime ??= VoteLifetimeOf((object?[])replies[2]!);
+            var remaining = voteLifetime.Value - ConnectionAgeOf((string)replies[1]!);
+            if (remaining < TimeSpan.Zero)
             {
                 return;
             }
@@ -208,24 +264,46 @@ public sealed class ClusterSwitchover
             {
                 throw new SwitchoverException($"Replica {replica.Name} is not ready: it does not stay connected to its primary.");
             }
-            _logger.LogInformation("{Replica} may have won an election recently. The switchover will start in {Seconds:0} s.", replica.Name,
-                (retry - age).Value.TotalSeconds);
+            _logger.LogInformation(
+                "{Replica} may have won an election recently. The switchover will start in {Seconds:0} s.",
+                replica.Name,
+                remaining.TotalSeconds);
+
             // The age is rounded down to whole seconds.
-            await Task.Delay(retry.Value - age + TimeSpan.FromSeconds(1), _clock, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(remaining + TimeSpan.FromSeconds(1), _clock, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    private async Task PromotedAsync(NodeLink replica)
+    private static TimeSpan VoteLifetimeOf(object?[] nodeTimeoutSetting)
     {
-        var asked = _clock.GetTimestamp();
+        // Redis uses the same time limit: four times the node timeout, but at least four seconds.
+        var nodeTimeout = long.Parse((string)nodeTimeoutSetting[1]!, CultureInfo.InvariantCulture);
+        return TimeSpan.FromMilliseconds(4 * Math.Max(1000, nodeTimeout));
+    }
+
+    private static TimeSpan ConnectionAgeOf(string clientList)
+    {
+        const string Prefix = "age=";
+        var age = Array.Find(clientList.Split(' '), word => word.StartsWith(Prefix, StringComparison.Ordinal));
+        if (age is null)
+        {
+            return TimeSpan.Zero;
+        }
+
+        return TimeSpan.FromSeconds(long.Parse(age.AsSpan(Prefix.Length), CultureInfo.InvariantCulture));
+    }
+
+    private async Task WaitForPromotionAsync(NodeLink replica)
+    {
+        var requestedAt = _clock.GetTimestamp();
         while (!(await NodeRole.ReadAsync(replica).ConfigureAwait(false)).IsPrimary)
         {
-            if (_clock.GetElapsedTime(asked) > s_promotion)
+            if (_clock.GetElapsedTime(requestedAt) > s_promotionTimeout)
             {
                 throw new SwitchoverException(
-                    $"{replica.Name} was not promoted within {s_promotion.TotalSeconds:0} s. Writes continue on the old primary.");
+                    $"{replica.Name} was not promoted within {s_promotionTimeout.TotalSeconds:0} s. Writes continue on the old primary.");
             }
-            await Task.Delay(s_look, _clock, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(s_pollInterval, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
@@ -235,23 +313,25 @@ public sealed class ClusterSwitchover
     private async Task WaitForAgreementAsync(int slot, ClusterNodeState promoted, ClusterNodeState former,
         Dictionary<EndPoint, NodeLink> links)
     {
-        var began = _clock.GetTimestamp();
+        var start = _clock.GetTimestamp();
         while (true)
         {
-            var views = (await Task.WhenAll(links.Values.Select(l => AskAsync(l, CancellationToken.None)))
-                .ConfigureAwait(false)).OfType<ClusterView>().ToList();
-            var other = views.Find(v => !v.Nodes.Any(n => n.Id == promoted.Id && n.Serves(slot)));
-            if (other is null && views.Exists(v => v.ReporterId == former.Id))
+            var reads = links.Values.Select(link => TryReadViewAsync(link, CancellationToken.None));
+            var answers = await Task.WhenAll(reads).ConfigureAwait(false);
+            var views = answers.OfType<ClusterView>().ToList();
+            var other = views.Find(view => !view.Nodes.Any(node => node.Id == promoted.Id && node.Serves(slot)));
+            if (other is null && views.Exists(view => view.ReporterId == former.Id))
             {
                 return;
             }
-            if (_clock.GetElapsedTime(began) > PlannedSwitchoverOptions.AgreementTimeout)
+            if (_clock.GetElapsedTime(start) > PlannedSwitchoverOptions.AgreementTimeout)
             {
-                var missing = other is null ? $"{former.Name}, the old primary, does not answer"
+                var missing = other is null
+                    ? $"{former.Name}, the old primary, does not answer"
                     : $"{other.Self.Name} does not report it as the primary";
                 throw new SwitchoverException($"{promoted.Name} was promoted, but {missing}.", promoted: true);
             }
-            await Task.Delay(10 * s_look, _clock, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(10 * s_pollInterval, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 }

@@ -25,8 +25,8 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class PlannedSwitchover
 {
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan s_probe = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(1);
 
     private readonly TimeProvider _clock;
     private readonly ConfigurationOptions _options;
@@ -75,16 +75,16 @@ public sealed class PlannedSwitchover
         options ??= new PlannedSwitchoverOptions();
         options.Validate();
         using var activity = CoordinationDiagnostics.StartClientSpan("redis switchover");
-        var began = _clock.GetTimestamp();
-        var links = new List<SentinelMonitor>();
-        var probes = new List<NodeLink>();
+        var start = _clock.GetTimestamp();
+        var sentinels = new List<SentinelMonitor>();
+        var links = new List<NodeLink>();
         try
         {
-            var majority = await FindSentinelsAsync(links).ConfigureAwait(false);
-            var (from, sentinel) = FindPrimary(links, majority);
+            var majority = await FindSentinelsAsync(sentinels).ConfigureAwait(false);
+            var (from, sentinel) = FindPrimary(sentinels, majority);
             activity?.SetTag("redis.failover.from", EndPointCollection.ToString(from));
-            var primary = LinkTo(from, probes);
-            var replicas = await FindReplicasAsync(primary, probes, cancellationToken).ConfigureAwait(false);
+            var primary = LinkTo(from, links);
+            var replicas = await FindReplicasAsync(primary, links, cancellationToken).ConfigureAwait(false);
             var canary = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
             await using var canaryScope = canary.ConfigureAwait(false);
             var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
@@ -93,14 +93,14 @@ public sealed class PlannedSwitchover
             await TryAsync(primary, LogLevel.Information, "If the server restarts before Sentinel notices its role, it starts as a primary.",
                 "CONFIG", "REWRITE").ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
-            if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_probe).ConfigureAwait(false))
+            if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_replyTimeout).ConfigureAwait(false))
             {
                 throw new SwitchoverException(
-                    $"{Text(to.Node)} was promoted, but the old primary {Text(from)} may have accepted writes before it became a replica. "
+                    $"{NameOf(to.Node)} was promoted, but the old primary {NameOf(from)} may have accepted writes before it became a replica. "
                     + "Those writes may be lost.", promoted: true);
             }
-            await WaitForAgreementAsync(links, majority, to, options, began).ConfigureAwait(false);
-            var result = new PlannedSwitchoverResult(from, to.Node, paused, _clock.GetElapsedTime(began));
+            await WaitForAgreementAsync(sentinels, majority, to, options, start).ConfigureAwait(false);
+            var result = new PlannedSwitchoverResult(from, to.Node, paused, _clock.GetElapsedTime(start));
             _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for {Paused:0} ms.",
                 EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), result.Paused.TotalMilliseconds);
             return result;
@@ -117,75 +117,95 @@ public sealed class PlannedSwitchover
         }
         finally
         {
-            await Task.WhenAll(links.Select(l => l.DisposeAsync().AsTask())).ConfigureAwait(false);
-            await Task.WhenAll(probes.Select(p => p.DisposeAsync().AsTask())).ConfigureAwait(false);
+            await Task.WhenAll(sentinels.Select(monitor => monitor.DisposeAsync().AsTask())).ConfigureAwait(false);
+            await Task.WhenAll(links.Select(link => link.DisposeAsync().AsTask())).ConfigureAwait(false);
         }
     }
 
     /// <summary>Connects to the configured Sentinels, and to all others that they report.</summary>
     /// <returns>The number of Sentinels that form a majority.</returns>
-    private async Task<int> FindSentinelsAsync(List<SentinelMonitor> links)
+    private async Task<int> FindSentinelsAsync(List<SentinelMonitor> sentinels)
     {
         var roster = new SentinelRoster();
-        var left = _options.EndPoints.ToList();
-        while (left.Count > 0)
+        var unvisited = _options.EndPoints.ToList();
+        while (unvisited.Count > 0)
         {
-            var opened = left.ConvertAll(node => new SentinelMonitor(_options, node, _service, _clock, onMessage: null));
-            links.AddRange(opened);
-            await Task.WhenAll(opened.Select(l => l.RefreshAsync())).ConfigureAwait(false);
-            roster.Refresh([.. links.Where(l => l.View is not null).Select(l => (l.Node, l.View!))], TimeSpan.Zero);
-            left = [.. roster.Unreachable.Except(links.Select(l => l.Node))];
+            var opened = unvisited.ConvertAll(node => new SentinelMonitor(_options, node, _service, _clock, onMessage: null));
+            sentinels.AddRange(opened);
+            await Task.WhenAll(opened.Select(sentinel => sentinel.RefreshAsync())).ConfigureAwait(false);
+
+            var answers = sentinels
+                .Where(sentinel => sentinel.View is not null)
+                .Select(sentinel => (sentinel.Node, sentinel.View!));
+            roster.Refresh([.. answers], TimeSpan.Zero);
+            unvisited = [.. roster.Unreachable.Except(sentinels.Select(sentinel => sentinel.Node))];
         }
         return roster.Majority;
     }
 
-    private static (EndPoint Primary, SentinelMonitor Sentinel) FindPrimary(List<SentinelMonitor> links, int majority)
+    private static (EndPoint Primary, SentinelMonitor Sentinel) FindPrimary(List<SentinelMonitor> sentinels, int majority)
     {
-        var answered = links.Where(l => l.View is not null).DistinctBy(l => l.View!.Id).ToArray();
-        if (answered.Length < majority)
+        var answered = sentinels
+            .Where(sentinel => sentinel.View is not null)
+            .DistinctBy(sentinel => sentinel.View!.Id)
+            .ToList();
+        if (answered.Count == 0)
         {
-            throw new SwitchoverException(answered.Length == 0 ? "No Sentinel answers. Check the addresses and the credentials."
-                : $"Only {answered.Length} Sentinels answer, but at least {majority} must agree on the new primary.");
+            throw new SwitchoverException("No Sentinel answers. Check the addresses and the credentials.");
         }
-        var newest = answered.MaxBy(l => l.View!.Epoch)!;
-        if (Array.Find(answered, l => !l.View!.Primary.Equals(newest.View!.Primary)) is { } other)
-        {
-            throw new SwitchoverException(
-                $"The Sentinels report different primaries: {Text(newest.Node)} reports {Text(newest.View!.Primary)}, and "
-                + $"{Text(other.Node)} reports {Text(other.View!.Primary)}. Try again in a moment.");
-        }
-        if (Array.Find(answered, l => l.View!.Flags != "master") is { } unsure)
+
+        if (answered.Count < majority)
         {
             throw new SwitchoverException(
-                $"Sentinel {Text(unsure.Node)} reports the primary as '{unsure.View!.Flags}'. Try again when it reports only 'master'.");
+                $"Only {answered.Count} Sentinels answer, but at least {majority} must agree on the new primary.");
         }
+
+        var newest = answered.MaxBy(sentinel => sentinel.View!.Epoch)!;
+        var primary = newest.View!.Primary;
+        var dissenting = answered.Find(sentinel => !sentinel.View!.Primary.Equals(primary));
+        if (dissenting is not null)
+        {
+            throw new SwitchoverException(
+                $"The Sentinels report different primaries: {NameOf(newest.Node)} reports {NameOf(primary)}, and "
+                + $"{NameOf(dissenting.Node)} reports {NameOf(dissenting.View!.Primary)}. Try again in a moment.");
+        }
+
+        var doubting = answered.Find(sentinel => sentinel.View!.Flags != "master");
+        if (doubting is not null)
+        {
+            throw new SwitchoverException(
+                $"Sentinel {NameOf(doubting.Node)} reports the primary as '{doubting.View!.Flags}'. "
+                + "Try again when it reports only 'master'.");
+        }
+
         // The other Sentinels ignore a promotion by a Sentinel with an older epoch. A Sentinel in TILT mode would delay the promotion by
         // half a minute.
-        return Array.Find(answered, l => l.View!.Epoch == newest.View!.Epoch && l.View.Obstacle is null) is { } able
-            ? (newest.View!.Primary, able)
-            : throw new SwitchoverException("No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
+        var leader = answered.Find(sentinel => sentinel.View!.Epoch == newest.View.Epoch && sentinel.View.Obstacle is null)
+            ?? throw new SwitchoverException("No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
+        return (primary, leader);
     }
 
-    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, List<NodeLink> probes, CancellationToken cancellationToken)
+    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, List<NodeLink> links, CancellationToken cancellationToken)
     {
         var role = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
         if (!role.IsPrimary)
         {
-            throw new SwitchoverException($"{Text(primary.Node)} is no longer the primary. Try again.");
+            throw new SwitchoverException($"{NameOf(primary.Node)} is no longer the primary. Try again.");
         }
-        var replicas = role.Replicas.Select(node => LinkTo(node, probes)).ToList();
+        var replicas = role.Replicas.Select(node => LinkTo(node, links)).ToList();
         if (replicas.Count == 0)
         {
-            throw new SwitchoverException($"{Text(primary.Node)} has no replica that could replace it.");
+            throw new SwitchoverException($"{NameOf(primary.Node)} has no replica that could replace it.");
         }
         foreach (var replica in replicas)
         {
-            var (_, isLinked, offset, _) = await NodeRole.ReadAsync(replica, cancellationToken).ConfigureAwait(false);
-            var lag = (await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false)).Offset - offset;
-            if (!isLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
+            var replicaRole = await NodeRole.ReadAsync(replica, cancellationToken).ConfigureAwait(false);
+            var primaryRole = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
+            var lag = primaryRole.Offset - replicaRole.Offset;
+            if (!replicaRole.IsLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
             {
-                throw new SwitchoverException(
-                    $"Replica {Text(replica.Node)} is not ready: {(isLinked ? $"{lag} bytes behind" : "not in sync")}.");
+                var reason = replicaRole.IsLinked ? $"{lag} bytes behind" : "not in sync";
+                throw new SwitchoverException($"Replica {NameOf(replica.Node)} is not ready: {reason}.");
             }
         }
         return replicas;
@@ -200,17 +220,22 @@ public sealed class PlannedSwitchover
         // Any other value is left over from an earlier switchover and can be overwritten.
         // GET comes before SET, so that a refused switchover does not reset the key's expiry.
         const string Key = PrimaryFollower.SwitchoverKey;
-        if (announcement.Equals(await primary.ExecuteAsync(CancellationToken.None, "GET", Key).ConfigureAwait(false))
-            || announcement.Equals(await primary.ExecuteAsync(CancellationToken.None, "SET", Key, announcement, "PX", expiry, "GET")
-                .ConfigureAwait(false)))
+        var previous = await primary.ExecuteAsync(CancellationToken.None, "GET", Key).ConfigureAwait(false);
+        if (!announcement.Equals(previous))
+        {
+            previous = await primary.ExecuteAsync(CancellationToken.None, "SET", Key, announcement, "PX", expiry, "GET")
+                .ConfigureAwait(false);
+        }
+
+        if (announcement.Equals(previous))
         {
             throw new SwitchoverException(
-                $"Another switchover is already replacing the primary {Text(primary.Node)}. Try again in a moment.");
+                $"Another switchover is already replacing the primary {NameOf(primary.Node)}. Try again in a moment.");
         }
     }
 
     /// <summary>
-    /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that writes stayed paused
+    /// Reads the reply to the canary: a write that was sent when the pause start. A <c>READONLY</c> error proves that writes stayed paused
     /// until the old primary had become a replica. Otherwise, the pause expired, someone ended it, or the server failed.
     /// </summary>
     private static async Task<bool> WasRejectedByReplicaAsync(RespStream canary, TimeSpan bound)
@@ -231,71 +256,41 @@ public sealed class PlannedSwitchover
         SentinelMonitor sentinel, NodeLink primary, RespStream canary, List<NodeLink> replicas, PlannedSwitchoverOptions options,
         Activity? activity, CancellationToken cancellationToken)
     {
-        var longest = (long)options.MaxPause.TotalMilliseconds;
+        var maxPause = (long)options.MaxPause.TotalMilliseconds;
         // The address alone is not sufficient, because a server can become the primary again before the key of its last switchover expires.
-        var announcement = FormattableString.Invariant($"{Text(primary.Node)} {sentinel.View!.Epoch}");
-        await AnnounceAsync(primary, announcement, (2 * longest) + 10_000).ConfigureAwait(false);
-        var paused = _clock.GetTimestamp();
+        var announcement = FormattableString.Invariant($"{NameOf(primary.Node)} {sentinel.View!.Epoch}");
+        await AnnounceAsync(primary, announcement, expiry: (2 * maxPause) + 10_000).ConfigureAwait(false);
+
+        var pausedAt = _clock.GetTimestamp();
         NodeLink? promoted = null;
         try
         {
             // The pause ends automatically, even if this process fails. The promotion must happen before that. Otherwise, the old primary
             // would accept writes and lose them.
-            await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", longest, "WRITE").ConfigureAwait(false);
+            await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", maxPause, "WRITE").ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
             // The canary changes nothing, even if the server accepts it.
             await canary.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
                 .ConfigureAwait(false);
-            var offset = (await NodeRole.ReadAsync(primary, CancellationToken.None).ConfigureAwait(false)).Offset;
-            foreach (var replica in replicas)
-            {
-                while ((await NodeRole.ReadAsync(replica, CancellationToken.None).ConfigureAwait(false)).Offset < offset)
-                {
-                    ThrowIfTooLate($"replica {Text(replica.Node)} did not catch up");
-                    await Task.Delay(s_look, _clock, cancellationToken).ConfigureAwait(false);
-                }
-            }
+            await WaitForCatchUpAsync(primary, replicas, pausedAt, options, cancellationToken).ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("caught up"));
-            ThrowIfTooLate("the replicas took too long to catch up");
+            ThrowIfTooLate(pausedAt, options, "the replicas took too long to catch up");
             cancellationToken.ThrowIfCancellationRequested();
-            try
-            {
-                await sentinel.Link.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", _service).ConfigureAwait(false);
-            }
-            catch (RedisServerException e)
-            {
-                throw new SwitchoverException(
-                    $"Sentinel {Text(sentinel.Node)} refused to promote a replica: {e.Message}", promoted: false, e);
-            }
-            catch (Exception e) when (e is IOException or TimeoutException)
-            {
-                _logger.LogWarning("Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
-                    Text(sentinel.Node), e.Message);
-            }
+
             // The Sentinel can promote a replica at any time from now on, so cancellation no longer has an effect.
-            while ((promoted = await FindPromotedAsync(replicas).ConfigureAwait(false)) is null)
-            {
-                // The Sentinel cannot be stopped, so keep writes paused for as long as possible.
-                if (_clock.GetElapsedTime(paused) > options.MaxPause * 0.9)
-                {
-                    throw new SwitchoverException(
-                        $"Sentinel {Text(sentinel.Node)} has not promoted a replica within {options.MaxPause.TotalMilliseconds:0} ms, "
-                        + "but may still do so. In that case, the writes that the old primary accepts from now on will be lost. "
-                        + "Check which node is the primary before you try again.");
-                }
-                await Task.Delay(s_look, _clock, CancellationToken.None).ConfigureAwait(false);
-            }
+            await RequestFailoverAsync(sentinel).ConfigureAwait(false);
+            promoted = await WaitForPromotionAsync(sentinel, replicas, pausedAt, options).ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("promoted"));
             // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
             // writes, and the clients send them to the new one.
             var (host, port) = NodeAddress.HostAndPort(promoted.Node);
             await TryAsync(primary, LogLevel.Warning, "Sentinel will demote the server later.", "REPLICAOF", host, port)
                 .ConfigureAwait(false);
-            return (promoted, _clock.GetElapsedTime(paused));
+            return (promoted, _clock.GetElapsedTime(pausedAt));
         }
         catch (Exception e) when (promoted is null)
         {
-            _logger.LogWarning("The switchover from {Primary} failed: {Reason}", Text(primary.Node), e.Message);
+            _logger.LogWarning("The switchover from {Primary} failed: {Reason}", NameOf(primary.Node), e.Message);
             throw;
         }
         finally
@@ -306,16 +301,86 @@ public sealed class PlannedSwitchover
                 await TryAsync(primary, LogLevel.Debug, "The key will expire.", "DEL", PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
             }
         }
+    }
 
-        void ThrowIfTooLate(string what)
+    private async Task WaitForCatchUpAsync(
+        NodeLink primary,
+        List<NodeLink> replicas,
+        long pausedAt,
+        PlannedSwitchoverOptions options,
+        CancellationToken cancellationToken)
+    {
+        var offset = await ReadOffsetAsync(primary).ConfigureAwait(false);
+        foreach (var replica in replicas)
         {
-            // The promotion needs the second half of the pause. If it came later, the old primary would accept writes and then lose them.
-            if (_clock.GetElapsedTime(paused) > options.MaxPause / 2)
+            while (await ReadOffsetAsync(replica).ConfigureAwait(false) < offset)
+            {
+                ThrowIfTooLate(pausedAt, options, $"replica {NameOf(replica.Node)} did not catch up");
+                await Task.Delay(s_pollInterval, _clock, cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private static async Task<long> ReadOffsetAsync(NodeLink server)
+    {
+        var role = await NodeRole.ReadAsync(server, CancellationToken.None).ConfigureAwait(false);
+        return role.Offset;
+    }
+
+    private void ThrowIfTooLate(long pausedAt, PlannedSwitchoverOptions options, string reason)
+    {
+        // The promotion needs the second half of the pause. If it came later, the old primary would accept writes and then lose them.
+        var elapsed = _clock.GetElapsedTime(pausedAt);
+        if (elapsed > options.MaxPause / 2)
+        {
+            throw new SwitchoverException(
+                $"The switchover was stopped after {elapsed.TotalMilliseconds:0} ms: {reason}. "
+                + "Writes continue on the old primary.");
+        }
+    }
+
+    private async Task RequestFailoverAsync(SentinelMonitor sentinel)
+    {
+        try
+        {
+            await sentinel.Link.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", _service).ConfigureAwait(false);
+        }
+        catch (RedisServerException e)
+        {
+            throw new SwitchoverException(
+                $"Sentinel {NameOf(sentinel.Node)} refused to promote a replica: {e.Message}", promoted: false, e);
+        }
+        catch (Exception e) when (e is IOException or TimeoutException)
+        {
+            _logger.LogWarning("Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
+                NameOf(sentinel.Node), e.Message);
+        }
+    }
+
+    private async Task<NodeLink> WaitForPromotionAsync(
+        SentinelMonitor sentinel,
+        List<NodeLink> replicas,
+        long pausedAt,
+        PlannedSwitchoverOptions options)
+    {
+        while (true)
+        {
+            var promoted = await FindPromotedAsync(replicas).ConfigureAwait(false);
+            if (promoted is not null)
+            {
+                return promoted;
+            }
+
+            // The Sentinel cannot be stopped, so keep writes paused for as long as possible.
+            if (_clock.GetElapsedTime(pausedAt) > options.MaxPause * 0.9)
             {
                 throw new SwitchoverException(
-                    $"The switchover was stopped after {_clock.GetElapsedTime(paused).TotalMilliseconds:0} ms: {what}. "
-                    + "Writes continue on the old primary.");
+                    $"Sentinel {NameOf(sentinel.Node)} has not promoted a replica within {options.MaxPause.TotalMilliseconds:0} ms, "
+                    + "but may still do so. In that case, the writes that the old primary accepts from now on will be lost. "
+                    + "Check which node is the primary before you try again.");
             }
+
+            await Task.Delay(s_pollInterval, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
@@ -325,7 +390,8 @@ public sealed class PlannedSwitchover
         {
             try
             {
-                if ((await NodeRole.ReadAsync(replica).ConfigureAwait(false)).IsPrimary)
+                var role = await NodeRole.ReadAsync(replica).ConfigureAwait(false);
+                if (role.IsPrimary)
                 {
                     return replica;
                 }
@@ -352,33 +418,34 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>Waits until all Sentinels that answer report the new primary and the end of the failover.</summary>
-    private async Task WaitForAgreementAsync(List<SentinelMonitor> links, int majority, NodeLink promoted,
-        PlannedSwitchoverOptions options, long began)
+    private async Task WaitForAgreementAsync(List<SentinelMonitor> sentinels, int majority, NodeLink promoted,
+        PlannedSwitchoverOptions options, long start)
     {
         while (true)
         {
-            var views = (await Task.WhenAll(links.Select(l => l.RefreshAsync())).ConfigureAwait(false)).OfType<SentinelView>().ToList();
-            if (views.DistinctBy(v => v.Id).Count() >= majority
-                && views.TrueForAll(v => v.Primary.Equals(promoted.Node) && v.Flags == "master"))
+            var answers = await Task.WhenAll(sentinels.Select(sentinel => sentinel.RefreshAsync())).ConfigureAwait(false);
+            var views = answers.OfType<SentinelView>().ToList();
+            var hasMajority = views.DistinctBy(view => view.Id).Count() >= majority;
+            if (hasMajority && views.TrueForAll(view => view.Primary.Equals(promoted.Node) && view.Flags == "master"))
             {
                 return;
             }
-            if (_clock.GetElapsedTime(began) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
+            if (_clock.GetElapsedTime(start) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
             {
                 throw new SwitchoverException(
-                    $"{Text(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
-                    + $"{_clock.GetElapsedTime(began).TotalSeconds:0} s.", promoted: true);
+                    $"{NameOf(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
+                    + $"{_clock.GetElapsedTime(start).TotalSeconds:0} s.", promoted: true);
             }
-            await Task.Delay(10 * s_look, _clock).ConfigureAwait(false);
+            await Task.Delay(10 * s_pollInterval, _clock).ConfigureAwait(false);
         }
     }
 
-    private NodeLink LinkTo(EndPoint node, List<NodeLink> probes)
+    private NodeLink LinkTo(EndPoint node, List<NodeLink> links)
     {
-        var probe = new NodeLink(node, reachedAt: null, _options, s_probe);
-        probes.Add(probe);
-        return probe;
+        var link = new NodeLink(node, reachedAt: null, _options, s_replyTimeout);
+        links.Add(link);
+        return link;
     }
 
-    private static string Text(EndPoint node) => EndPointCollection.ToString(node);
+    private static string NameOf(EndPoint node) => EndPointCollection.ToString(node);
 }

@@ -32,8 +32,15 @@ internal static class TlsFailure
     /// </remarks>
     /// <exception cref="AuthenticationException">The certificate is invalid.</exception>
     public static bool Verify(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
-        => errors == SslPolicyErrors.None ? true : throw new AuthenticationException(
-            $"{errors} {string.Join(' ', chain?.ChainStatus.Select(s => s.Status) ?? [])}".TrimEnd());
+    {
+        if (errors == SslPolicyErrors.None)
+        {
+            return true;
+        }
+
+        var statuses = chain?.ChainStatus.Select(status => status.Status) ?? [];
+        throw new AuthenticationException($"{errors} {string.Join(' ', statuses)}".TrimEnd());
+    }
 
     /// <summary>Returns an explanation of a TLS error; null if the exception has another cause.</summary>
     /// <param name="exception">The exception from a connection that failed before its first use.</param>
@@ -43,13 +50,22 @@ internal static class TlsFailure
         {
             // With TLS 1.3, the server rejects the client's certificate only after the handshake. Only an OpenSSL exception then contains
             // the reason.
-            if (e is AuthenticationException or IOException or CryptographicException)
+            if (e is not (AuthenticationException or IOException or CryptographicException))
             {
-                var cause = Array.Find(s_causes, c => e.Message.Contains(c.Word, StringComparison.Ordinal)).Cause;
-                if (cause is not null || e is AuthenticationException)
+                continue;
+            }
+
+            foreach (var (word, cause) in s_causes)
+            {
+                if (e.Message.Contains(word, StringComparison.Ordinal))
                 {
-                    return cause is null ? e.Message : $"{cause} ({e.Message})";
+                    return $"{cause} ({e.Message})";
                 }
+            }
+
+            if (e is AuthenticationException)
+            {
+                return e.Message;
             }
         }
         return null;

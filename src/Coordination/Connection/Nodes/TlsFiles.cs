@@ -48,9 +48,14 @@ internal sealed record TlsFiles(string? Ca, string? Certificate = null, string? 
     private X509Certificate2 ReadCertificate(string path)
     {
         var certificate = X509Certificate2.CreateFromPemFile(path, Key);
+
         // Windows cannot use a private key that exists only in memory. Reloading the certificate stores the key.
-        return OperatingSystem.IsWindows()
-            ? X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pfx), password: null) : certificate;
+        if (!OperatingSystem.IsWindows())
+        {
+            return certificate;
+        }
+
+        return X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pfx), password: null);
     }
 
     private static T Read<T>(string path, Func<string, T> read)

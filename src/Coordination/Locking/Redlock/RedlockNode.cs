@@ -28,7 +28,7 @@ internal sealed class RedlockNode : IAsyncDisposable
 
     private static readonly RedisScript s_grant = RedisScript.Load<RedlockNode>("redlock-grant");
     private static readonly RedisScript s_release = RedisScript.Load<RedlockNode>("redlock-release");
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(200);
 
     private readonly ConfigurationOptions _options;
     private readonly RedlockOptions _redlock;
@@ -42,7 +42,7 @@ internal sealed class RedlockNode : IAsyncDisposable
     private readonly Task _admission;
     private volatile ConnectionMultiplexer? _connection;
     private volatile Voter? _voter;
-    private volatile Exception _absence = new InvalidOperationException("no connection has been established yet");
+    private volatile Exception _unavailableReason = new InvalidOperationException("no connection has been established yet");
     private int _unanswered;
     private long _silentSince;
 
@@ -92,22 +92,19 @@ internal sealed class RedlockNode : IAsyncDisposable
     /// </summary>
     /// <param name="keys">The keys of the lease and its last fencing token.</param>
     /// <param name="arguments">The owner, the TTL and the fencing token.</param>
-    /// <param name="absence">The reason why the node cannot vote; null if the request was sent.</param>
+    /// <param name="unavailableReason">The reason why the node cannot vote; null if the request was sent.</param>
     /// <returns>The reply; null if the node cannot vote.</returns>
-    public Task<RedisResult>? Grant(RedisKey[] keys, RedisValue[] arguments, out Exception? absence)
+    public Task<RedisResult>? Grant(RedisKey[] keys, RedisValue[] arguments, out Exception? unavailableReason)
     {
         var now = _clock.GetTimestamp();
         if (Volatile.Read(ref _unanswered) == 0)
         {
             Volatile.Write(ref _silentSince, now);
         }
-        var silent = _clock.GetElapsedTime(Volatile.Read(ref _silentSince), now);
+        var silence = _clock.GetElapsedTime(Volatile.Read(ref _silentSince), now);
         var voter = _voter;
-        absence = voter is null ? _absence
-            : !voter.Connection.IsConnected ? new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "not connected")
-            : silent > _redlock.NodeTimeout ? new TimeoutException($"no reply for {silent.TotalMilliseconds:0} ms")
-            : null;
-        if (absence is not null)
+        unavailableReason = FindUnavailableReason(voter, silence);
+        if (unavailableReason is not null)
         {
             return null;
         }
@@ -126,7 +123,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         Interlocked.Decrement(ref _unanswered);
         if (error is not null && RedisScript.IsUnknown(error) && _voter is { } voter)
         {
-            _absence = new InvalidOperationException("it has restarted, and its uptime is not known yet");
+            _unavailableReason = new InvalidOperationException("it has restarted, and its uptime is not known yet");
             _voter = null;
             voter.Restarted.TrySetResult();
         }
@@ -149,7 +146,8 @@ internal sealed class RedlockNode : IAsyncDisposable
             var connection = _connection;
             if (connection is { IsConnected: true })
             {
-                await new RedisPrimary(() => connection, () => _options).EvaluateAsync(s_release, keys, arguments).ConfigureAwait(false);
+                var primary = new RedisPrimary(() => connection, () => _options);
+                await primary.EvaluateAsync(s_release, keys, arguments).ConfigureAwait(false);
                 return true;
             }
         }
@@ -159,7 +157,8 @@ internal sealed class RedlockNode : IAsyncDisposable
         }
         if (_pendingReleases.Count < MaxPendingReleases)
         {
-            _pendingReleases[(keys[0]!, arguments[0]!)] = new PendingRelease(keys, arguments, ttl, _clock.GetTimestamp());
+            var pending = new PendingRelease(keys, arguments, ttl, _clock.GetTimestamp());
+            _pendingReleases[(keys[0]!, arguments[0]!)] = pending;
         }
         return false;
     }
@@ -169,7 +168,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _admission.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _voter = null;
-        _absence = new ObjectDisposedException(nameof(RedlockProvider));
+        _unavailableReason = new ObjectDisposedException(nameof(RedlockProvider));
         _firstContact.TrySetResult();
         if (_connection is { } connection)
         {
@@ -187,12 +186,32 @@ internal sealed class RedlockNode : IAsyncDisposable
         _stopping.Dispose();
     }
 
+    private Exception? FindUnavailableReason(Voter? voter, TimeSpan silence)
+    {
+        if (voter is null)
+        {
+            return _unavailableReason;
+        }
+
+        if (!voter.Connection.IsConnected)
+        {
+            return new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "not connected");
+        }
+
+        if (silence > _redlock.NodeTimeout)
+        {
+            return new TimeoutException($"no reply for {silence.TotalMilliseconds:0} ms");
+        }
+
+        return null;
+    }
+
     private async Task KeepAdmittedAsync(CancellationToken stopping)
     {
         var wasReady = true;
         while (!stopping.IsCancellationRequested)
         {
-            var pause = s_pause;
+            var pause = s_retryInterval;
             try
             {
                 var connection = _connection ??= await ConnectAsync().ConfigureAwait(false);
@@ -211,7 +230,7 @@ internal sealed class RedlockNode : IAsyncDisposable
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
             {
-                _absence = e;
+                _unavailableReason = e;
             }
             catch (OperationCanceledException)
             {
@@ -219,7 +238,7 @@ internal sealed class RedlockNode : IAsyncDisposable
             }
             _firstContact.TrySetResult();
             _logger.Log(
-                wasReady ? LogLevel.Warning : LogLevel.Debug, "The lock node {Node} does not vote: {Reason}", Name, _absence.Message);
+                wasReady ? LogLevel.Warning : LogLevel.Debug, "The lock node {Node} does not vote: {Reason}", Name, _unavailableReason.Message);
             wasReady = false;
             await Task.Delay(pause, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -251,10 +270,10 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             throw new InvalidOperationException("it is a replica, but a node must be an independent server");
         }
-        var info = (await server.InfoAsync("server").WaitAsync(_redlock.NodeTimeout, _clock, stopping)
-            .ConfigureAwait(false)).SelectMany(section => section)
-            .ToDictionary(line => line.Key, line => line.Value, StringComparer.Ordinal);
-        if (_processes.GetOrAdd(info["run_id"], Name) is var first && first != Name)
+        var sections = await server.InfoAsync("server").WaitAsync(_redlock.NodeTimeout, _clock, stopping).ConfigureAwait(false);
+        var info = sections.SelectMany(section => section).ToDictionary(StringComparer.Ordinal);
+        var first = _processes.GetOrAdd(info["run_id"], Name);
+        if (first != Name)
         {
             throw new InvalidOperationException(
                 $"it is the same server as {first}; {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)} must contain different servers");
@@ -264,10 +283,10 @@ internal sealed class RedlockNode : IAsyncDisposable
         var left = MinAge == TimeSpan.Zero ? TimeSpan.Zero : MinAge + TimeSpan.FromSeconds(1) - age;
         if (left > TimeSpan.Zero)
         {
-            _absence = new InvalidOperationException(
+            _unavailableReason = new InvalidOperationException(
                 $"it started {age.TotalSeconds:0} s ago and may not vote for another {left.TotalSeconds:0.#} s"
                 + $" ({nameof(RedlockOptions)}.{nameof(RedlockOptions.MaxTtl)})");
-            return (null, left < s_pause ? s_pause : left);
+            return (null, left < s_retryInterval ? s_retryInterval : left);
         }
         var grant = await server.ScriptLoadAsync(_grant).WaitAsync(_redlock.NodeTimeout, _clock, stopping).ConfigureAwait(false);
         return (new Voter(connection, connection.GetDatabase(), grant), TimeSpan.Zero);

@@ -14,7 +14,9 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     public RedlockNodeSet(RedlockOptions options, TimeProvider clock, ILogger logger)
     {
         var processes = new ConcurrentDictionary<string, string>(StringComparer.Ordinal);
-        Nodes = options.Validate().Select(connection => new RedlockNode(connection, options, processes, clock, logger)).ToArray();
+        Nodes = options.Validate()
+            .Select(connection => new RedlockNode(connection, options, processes, clock, logger))
+            .ToArray();
         _nodeTimeout = options.NodeTimeout;
         _clock = clock;
     }
@@ -30,7 +32,8 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     {
         // If the TTL is shorter than the node timeout, the nodes must reply within the TTL.
         var timeout = ttl < _nodeTimeout ? ttl : _nodeTimeout;
-        return round.Count(await round.Quorum.DecidedAsync(timeout, _clock, cancellationToken).ConfigureAwait(false) ? null : timeout);
+        var isDecided = await round.Quorum.DecidedAsync(timeout, _clock, cancellationToken).ConfigureAwait(false);
+        return round.Count(waited: isDecided ? null : timeout);
     }
 
     /// <summary>Releases a lease on nodes that may have granted it.</summary>
@@ -48,17 +51,28 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
         IReadOnlyList<RedlockNode> nodes, string resource, string owner, long fencingToken, TimeSpan ttl, bool publish,
         bool inVain = false)
     {
+        if (nodes.Count == 0)
+        {
+            return true;
+        }
+
         var keys = KeysOf(resource);
-        RedisValue[] arguments = [owner, fencingToken, publish ? (string)RedlockQueue.Channel(resource)! : "", inVain];
+        var channel = publish ? (string)RedlockQueue.Channel(resource)! : "";
+        RedisValue[] arguments = [owner, fencingToken, channel, inVain];
         var quorum = new RedlockQuorum(nodes.Count);
         foreach (var node in nodes)
         {
             _ = ReleaseOneAsync(node);
         }
-        return nodes.Count == 0 || (await quorum.DecidedAsync(_nodeTimeout, _clock, CancellationToken.None)
-            .ConfigureAwait(false) && quorum.IsReached);
 
-        async Task ReleaseOneAsync(RedlockNode node) => quorum.Vote(await node.ReleaseAsync(keys, arguments, ttl).ConfigureAwait(false));
+        var isDecided = await quorum.DecidedAsync(_nodeTimeout, _clock, CancellationToken.None).ConfigureAwait(false);
+        return isDecided && quorum.IsReached;
+
+        async Task ReleaseOneAsync(RedlockNode node)
+        {
+            var hasReplied = await node.ReleaseAsync(keys, arguments, ttl).ConfigureAwait(false);
+            quorum.Vote(hasReplied);
+        }
     }
 
     /// <summary>
@@ -72,20 +86,24 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
             return;
         }
         var quorum = new RedlockQuorum(Nodes.Count);
-        var all = Task.WhenAll(Nodes.Select(async node =>
-        {
-            await node.FirstContact.ConfigureAwait(false);
-            quorum.Vote(node.IsReady);
-        }));
-        if (await Task.WhenAny(all, Task.Delay(_nodeTimeout, _clock, cancellationToken)).ConfigureAwait(false) != all)
+        var all = Task.WhenAll(Nodes.Select(VoteAfterContactAsync));
+        var timeout = Task.Delay(_nodeTimeout, _clock, cancellationToken);
+        if (await Task.WhenAny(all, timeout).ConfigureAwait(false) != all)
         {
             cancellationToken.ThrowIfCancellationRequested();
             await quorum.DecidedAsync(_nodeTimeout + TimeSpan.FromSeconds(2), _clock, cancellationToken).ConfigureAwait(false);
         }
         _wereContacted = true;
+
+        async Task VoteAfterContactAsync(RedlockNode node)
+        {
+            await node.FirstContact.ConfigureAwait(false);
+            quorum.Vote(node.IsReady);
+        }
     }
 
-    public async ValueTask DisposeAsync() => await Task.WhenAll(Nodes.Select(n => n.DisposeAsync().AsTask())).ConfigureAwait(false);
+    public async ValueTask DisposeAsync()
+        => await Task.WhenAll(Nodes.Select(node => node.DisposeAsync().AsTask())).ConfigureAwait(false);
 
     private static RedisKey[] KeysOf(string resource)
     {
@@ -125,8 +143,12 @@ internal sealed class RedlockRound
         for (var i = 0; i < votes.Length; i++)
         {
             votes[i] = Volatile.Read(ref _votes[i]);
-            var error = votes[i] is { } vote ? vote.Error
-                : waited is { } time ? new TimeoutException($"no reply within {time.TotalMilliseconds:0} ms") : null;
+            var error = votes[i]?.Error;
+            if (votes[i] is null && waited is { } time)
+            {
+                error = new TimeoutException($"no reply within {time.TotalMilliseconds:0} ms");
+            }
+
             if (error is not null)
             {
                 errors.Add(new RedlockNodeError(_nodes[i].Name, error));
@@ -137,12 +159,24 @@ internal sealed class RedlockRound
 
     /// <summary>Returns the nodes that have granted the lease or may still grant it.</summary>
     public IReadOnlyList<RedlockNode> MayHaveGranted()
-        => _nodes.Where((_, i) => Volatile.Read(ref _votes[i]) is null or { IsGranted: true } or { IsUnknown: true }).ToArray();
+    {
+        var nodes = new List<RedlockNode>();
+        for (var i = 0; i < _nodes.Count; i++)
+        {
+            var vote = Volatile.Read(ref _votes[i]);
+            if (vote is null || vote.IsGranted || vote.IsUnknown)
+            {
+                nodes.Add(_nodes[i]);
+            }
+        }
+
+        return nodes;
+    }
 
     private async Task AskAsync(int node, RedisKey[] keys, RedisValue[] arguments)
     {
-        var reply = _nodes[node].Grant(keys, arguments, out var absence);
-        var vote = new Vote { Error = absence };
+        var reply = _nodes[node].Grant(keys, arguments, out var unavailableReason);
+        var vote = new Vote { Error = unavailableReason };
         if (reply is not null)
         {
             try
@@ -182,33 +216,44 @@ internal sealed record Vote
     public bool IsUnknown { get; init; }
 
     /// <summary>Parses the reply of <c>redlock-grant.lua</c>.</summary>
-    public static Vote Read(RedisResult reply) => (int)reply[0] switch
+    public static Vote Read(RedisResult reply)
     {
-        1 => new Vote { IsGranted = true },
-        -1 => new Vote { LastToken = (long)reply[1] },
-        _ => new Vote
+        var code = (int)reply[0];
+        if (code == 1)
+        {
+            return new Vote { IsGranted = true };
+        }
+
+        if (code == -1)
+        {
+            return new Vote { LastToken = (long)reply[1] };
+        }
+
+        var ttlMilliseconds = (long)reply[2];
+        return new Vote
         {
             Holder = (string?)reply[1] ?? "",
+
             // A lease that never expires ends only when its holder releases it.
-            ExpiresIn = (long)reply[2] is var left && left < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(left + 1),
-        },
-    };
+            ExpiresIn = ttlMilliseconds < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(ttlMilliseconds + 1),
+        };
+    }
 }
 
 /// <summary>The result of a <see cref="RedlockRound"/>, based on the votes that have arrived so far.</summary>
 internal sealed class RedlockOutcome(IReadOnlyList<Vote?> votes, IReadOnlyList<RedlockNodeError> errors)
 {
     private readonly int _majority = (votes.Count / 2) + 1;
-    private readonly List<Vote> _held = [.. votes.OfType<Vote>().Where(v => v.Holder is not null)];
+    private readonly List<Vote> _held = [.. votes.OfType<Vote>().Where(vote => vote.Holder is not null)];
 
-    public int Granted { get; } = votes.Count(v => v is { IsGranted: true });
+    public int Granted { get; } = votes.Count(vote => vote is { IsGranted: true });
 
     /// <summary>Gets the number of nodes on which another client holds the lease.</summary>
     public int Held => _held.Count;
 
-    public int TokenTooLow { get; } = votes.Count(v => v is { LastToken: > 0 });
+    public int TokenTooLow { get; } = votes.Count(vote => vote is { LastToken: > 0 });
 
-    public long HighestToken => votes.Max(v => v?.LastToken ?? 0);
+    public long HighestToken => votes.Max(vote => vote?.LastToken ?? 0);
 
     public IReadOnlyList<RedlockNodeError> Errors => errors;
 
@@ -219,19 +264,22 @@ internal sealed class RedlockOutcome(IReadOnlyList<Vote?> votes, IReadOnlyList<R
     public bool IsRefused => Held + TokenTooLow > votes.Count - _majority;
 
     /// <summary>Gets a value indicating whether a majority might grant the lease if the caller proposes a higher fencing token.</summary>
-    public bool MayGrantHigherToken => TokenTooLow > 0 && Granted + TokenTooLow + votes.Count(v => v is null) >= _majority;
+    public bool MayGrantHigherToken => TokenTooLow > 0 && Granted + TokenTooLow + votes.Count(vote => vote is null) >= _majority;
 
     /// <summary>
     /// Gets a value indicating whether a single client holds the lease on a majority of the nodes. If not, several callers are competing,
     /// or too few nodes replied.
     /// </summary>
-    public bool IsHeld => _held.GroupBy(v => v.Holder).Any(holder => holder.Count() >= _majority);
+    public bool IsHeld => _held.GroupBy(vote => vote.Holder).Any(holder => holder.Count() >= _majority);
 
     /// <summary>Gets the number of nodes that must release the lease before a majority can grant it.</summary>
     public int ReleasesNeeded => Math.Max(1, Math.Min(Held, _majority - Granted - TokenTooLow));
 
     /// <summary>Gets the time until the lease has expired on as many nodes as <see cref="ReleasesNeeded"/> specifies.</summary>
-    public TimeSpan FreeIn => Held == 0 ? TimeSpan.Zero : _held.Select(v => v.ExpiresIn).Order().ElementAt(ReleasesNeeded - 1);
+    public TimeSpan FreeIn => _held
+        .Select(vote => vote.ExpiresIn)
+        .Order()
+        .ElementAtOrDefault(ReleasesNeeded - 1);
 }
 
 /// <summary>Counts votes until a majority has agreed, or until a majority is no longer possible. Safe for concurrent use.</summary>
@@ -247,7 +295,10 @@ internal sealed class RedlockQuorum(int voters)
 
     public void Vote(bool yes)
     {
-        if (yes ? Interlocked.Increment(ref _yes) == _majority : Interlocked.Increment(ref _no) == voters - _majority + 1)
+        var isDecisive = yes
+            ? Interlocked.Increment(ref _yes) == _majority
+            : Interlocked.Increment(ref _no) == voters - _majority + 1;
+        if (isDecisive)
         {
             _decided.TrySetResult();
         }

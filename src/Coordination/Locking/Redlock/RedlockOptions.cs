@@ -76,11 +76,15 @@ public sealed class RedlockOptions
         var nodes = Nodes.SelectMany(Read).ToList();
         if (nodes.Count == 0)
         {
-            throw Refused("must name at least one node");
+            throw InvalidNodes("must name at least one node");
         }
-        if (nodes.GroupBy(n => NameOf(n), StringComparer.OrdinalIgnoreCase).FirstOrDefault(g => g.Count() > 1) is { } twice)
+        var duplicate = nodes
+            .GroupBy(NameOf, StringComparer.OrdinalIgnoreCase)
+            .FirstOrDefault(group => group.Count() > 1);
+        if (duplicate is not null)
         {
-            throw Refused($"names {twice.Key} twice. Each node must be a different server. Otherwise, its vote would count twice");
+            throw InvalidNodes(
+                $"names {duplicate.Key} twice. Each node must be a different server. Otherwise, its vote would count twice");
         }
         return nodes;
     }
@@ -91,7 +95,7 @@ public sealed class RedlockOptions
     {
         if (string.IsNullOrWhiteSpace(node))
         {
-            throw Refused("contains a connection string without a server");
+            throw InvalidNodes("contains a connection string without a server");
         }
         ConfigurationOptions options;
         try
@@ -105,11 +109,11 @@ public sealed class RedlockOptions
         }
         if (options.EndPoints.Count == 0)
         {
-            throw Refused("contains a connection string without a server");
+            throw InvalidNodes("contains a connection string without a server");
         }
         if (!string.IsNullOrEmpty(options.ServiceName) || RedisConnectionString.IsOfCluster(node, out _))
         {
-            throw Refused("contains a connection string for Sentinels or a cluster. Each node must be a single server without failover");
+            throw InvalidNodes("contains a connection string for Sentinels or a cluster. Each node must be a single server without failover");
         }
         Parsed?.Invoke(index, options);
         return options.EndPoints.Select(endpoint => OfNode(options, endpoint)).ToList();
@@ -129,7 +133,7 @@ public sealed class RedlockOptions
         return options;
     }
 
-    private static ArgumentException Refused(string complaint) => new($"{nameof(RedlockOptions)}.{nameof(Nodes)} {complaint}.");
+    private static ArgumentException InvalidNodes(string problem) => new($"{nameof(RedlockOptions)}.{nameof(Nodes)} {problem}.");
 }
 
 /// <summary>

@@ -37,7 +37,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
 {
     private const int MaxProposals = 3;
 
-    private static readonly TimeSpan s_maxPause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_maxBackoff = TimeSpan.FromSeconds(1);
 
     private readonly RedlockOptions _options;
     private readonly RedlockTokens _tokens;
@@ -88,7 +88,8 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
                 + $" ({_options.MaxTtl}), the time for which a restarted node does not vote.");
         }
         LeaseKeys.Validate(resource, options);
-        var request = new Request(resource, $"{_id}.{Interlocked.Increment(ref _lastOwner):x}", options);
+        var owner = $"{_id}.{Interlocked.Increment(ref _lastOwner):x}";
+        var request = new Request(resource, owner, options);
         return _telemetry.AcquireAsync(resource, _clock, activity => AcquireAsync(request, activity, cancellationToken));
     }
 
@@ -113,9 +114,15 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
             if (!mayWait || !_queues.IsAwaited(request.Resource))
             {
                 var (lease, outcome) = await AttemptAsync(request, activity, cancellationToken).ConfigureAwait(false);
-                if (lease is not null || !mayWait || outcome.IsWithoutQuorum)
+                if (lease is not null)
                 {
-                    return lease ?? (outcome.IsWithoutQuorum ? throw NoQuorum(request.Resource, outcome) : null);
+                    return lease;
+                }
+
+                ThrowIfNoQuorum(request.Resource, outcome);
+                if (!mayWait)
+                {
+                    return null;
                 }
             }
             using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _disposing.Token);
@@ -135,43 +142,48 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         var isEndless = request.Options.WaitTimeout == Timeout.InfiniteTimeSpan;
         try
         {
-            using (var timeout = new CancellationTokenSource(isEndless ? Timeout.InfiniteTimeSpan : Left(), _clock))
+            using (var timeout = new CancellationTokenSource(isEndless ? Timeout.InfiniteTimeSpan : Remaining(), _clock))
             using (var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken))
             {
                 await queue.Turn.WaitAsync(either.Token).ConfigureAwait(false);
                 hasTurn = true;
             }
             // Give the subscriptions some time to become active, so that nodes can report releases.
-            await Task.WhenAny(queue.Subscribed, Task.Delay(Min(_options.NodeTimeout, Left()), _clock, cancellationToken))
-                .ConfigureAwait(false);
-            for (var splitVotes = 0; ;)
+            var subscribeTimeout = Task.Delay(Min(_options.NodeTimeout, Remaining()), _clock, cancellationToken);
+            await Task.WhenAny(queue.Subscribed, subscribeTimeout).ConfigureAwait(false);
+
+            var splitVotes = 0;
+            while (true)
             {
                 queue.BeginAttempt();
-                var asked = _clock.GetTimestamp();
+                var sentAt = _clock.GetTimestamp();
                 var (lease, outcome) = await AttemptAsync(request, activity, cancellationToken).ConfigureAwait(false);
                 if (lease is not null)
                 {
                     return lease;
                 }
-                if (Left() <= TimeSpan.Zero)
+                if (Remaining() <= TimeSpan.Zero)
                 {
-                    return outcome.IsWithoutQuorum ? throw NoQuorum(request.Resource, outcome) : null;
+                    ThrowIfNoQuorum(request.Resource, outcome);
+                    return null;
                 }
                 TimeSpan sleep;
                 if (outcome.IsHeld)
                 {
                     splitVotes = 0;
                     // Wait no longer than this call's own TTL, because the next holder's lease may be shorter than the current one.
-                    sleep = Min(outcome.FreeIn, request.Options.Ttl) + Random(TimeSpan.FromMilliseconds(5));
+                    sleep = Min(outcome.FreeIn, request.Options.Ttl) + RandomBelow(TimeSpan.FromMilliseconds(5));
                 }
                 else
                 {
                     // Several callers are competing. Random delays let one of them win. The delays start at the duration of one vote and
                     // increase from there.
-                    var vote = _clock.GetElapsedTime(asked) + TimeSpan.FromMilliseconds(1);
-                    sleep = Random(Min(vote * (1 << Math.Min(++splitVotes, 12)), s_maxPause));
+                    splitVotes++;
+                    var voteDuration = _clock.GetElapsedTime(sentAt) + TimeSpan.FromMilliseconds(1);
+                    var backoff = voteDuration * (1 << Math.Min(splitVotes, 12));
+                    sleep = RandomBelow(Min(backoff, s_maxBackoff));
                 }
-                await queue.WaitAsync(outcome.ReleasesNeeded, Min(sleep, Left()), _clock, cancellationToken).ConfigureAwait(false);
+                await queue.WaitAsync(outcome.ReleasesNeeded, Min(sleep, Remaining()), _clock, cancellationToken).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException) when (!hasTurn && !cancellationToken.IsCancellationRequested)
@@ -188,8 +200,11 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
             _telemetry.WaitEnded();
         }
 
-        TimeSpan Left()
-            => request.Options.Wait - _clock.GetElapsedTime(start) is var left && left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        TimeSpan Remaining()
+        {
+            var remaining = request.Options.Wait - _clock.GetElapsedTime(start);
+            return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
+        }
     }
 
     /// <summary>
@@ -205,7 +220,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         for (var proposal = 1; ; proposal++)
         {
             // Read the clock before sending the request, because the nodes start the TTL later.
-            var asked = _clock.GetTimestamp();
+            var sentAt = _clock.GetTimestamp();
             var token = _tokens.Next(above);
             var round = NodeSet.Ask(resource, owner, options.Ttl, token);
             var isDone = false;
@@ -216,15 +231,17 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
                 activity?.SetTag("redis.lock.nodes.held", outcome.Held);
                 activity?.SetTag("redis.lock.nodes.failed", outcome.Errors.Count);
                 activity?.SetTag("redis.lock.attempts", request.Attempts);
-                var until = Lease.ValidUntil(_clock, asked, options.Ttl);
+                var until = Lease.ValidUntil(_clock, sentAt, options.Ttl);
                 if (round.Quorum.IsReached && until > _clock.GetTimestamp())
                 {
                     isDone = true;
-                    return (new LeaseHandle(new RedlockLease(this, resource, owner, token, until, options)), outcome);
+                    var lease = new RedlockLease(this, resource, owner, token, until, options);
+                    return (new LeaseHandle(lease), outcome);
                 }
                 if (outcome.TokenTooLow > 0 && !round.Quorum.IsReached)
                 {
-                    _tokens.Learn(above = outcome.HighestToken);
+                    above = outcome.HighestToken;
+                    _tokens.Learn(above);
                     // Do not release anything before the next proposal. It uses the same owner id, so it keeps the votes that some nodes
                     // have already given.
                     isDone = outcome.MayGrantHigherToken && proposal < MaxProposals;
@@ -244,11 +261,19 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         }
     }
 
+    private void ThrowIfNoQuorum(string resource, RedlockOutcome outcome)
+    {
+        if (outcome.IsWithoutQuorum)
+        {
+            throw NoQuorum(resource, outcome);
+        }
+    }
+
     private NoQuorumException NoQuorum(string resource, RedlockOutcome outcome) => new(resource, NodeSet.Nodes.Count, outcome.Errors);
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
-    private static TimeSpan Random(TimeSpan below) => below * System.Random.Shared.NextDouble();
+    private static TimeSpan RandomBelow(TimeSpan below) => below * Random.Shared.NextDouble();
 
     /// <summary>
     /// Represents a call that acquires a lease. All its attempts use the same owner id, so each attempt finds what an earlier one obtained.
@@ -267,13 +292,25 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         {
             var round = provider.NodeSet.Ask(Resource, Owner, Options.Ttl, FencingToken);
             var outcome = await provider.NodeSet.OutcomeAsync(round, Options.Ttl, CancellationToken.None).ConfigureAwait(false);
-            return round.Quorum.IsReached || (outcome.IsRefused ? false : throw provider.NoQuorum(Resource, outcome));
+            if (round.Quorum.IsReached)
+            {
+                return true;
+            }
+
+            if (outcome.IsRefused)
+            {
+                return false;
+            }
+
+            throw provider.NoQuorum(Resource, outcome);
         }
 
         protected override async Task ReleaseAsync()
         {
             var nodes = provider.NodeSet;
-            if (!await nodes.ReleaseAsync(nodes.Nodes, Resource, Owner, FencingToken, Options.Ttl, publish: true).ConfigureAwait(false))
+            var isReleased = await nodes.ReleaseAsync(nodes.Nodes, Resource, Owner, FencingToken, Options.Ttl, publish: true)
+                .ConfigureAwait(false);
+            if (!isReleased)
             {
                 Telemetry.ReleaseFailed(this);
             }

@@ -13,12 +13,12 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     private static readonly TimeSpan s_linger = TimeSpan.FromSeconds(5);
 
     private readonly Dictionary<string, RedlockQueue> _queues = new(StringComparer.Ordinal);
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
 
     /// <summary>Returns true if callers are already waiting for the lease. A new caller must then wait behind them.</summary>
     public bool IsAwaited(string resource)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return _queues.TryGetValue(resource, out var queue) && queue.Callers > 0;
         }
@@ -27,11 +27,12 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     /// <summary>Adds a caller to the queue for a lease. Each caller must call <see cref="Leave"/> when it no longer waits.</summary>
     public RedlockQueue Join(string resource)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (!_queues.TryGetValue(resource, out var queue) || queue.Ended is not null)
             {
-                _queues[resource] = queue = new RedlockQueue(resource, nodes, logger, queue?.Ended ?? Task.CompletedTask);
+                queue = new RedlockQueue(resource, nodes, logger, formerEnded: queue?.Ended ?? Task.CompletedTask);
+                _queues[resource] = queue;
             }
             queue.Callers++;
             return queue;
@@ -40,7 +41,7 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
 
     public void Leave(RedlockQueue queue)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (--queue.Callers == 0)
             {
@@ -52,7 +53,7 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     private async Task EndAsync(RedlockQueue queue)
     {
         await Task.Delay(s_linger, clock).ConfigureAwait(false);
-        lock (_gate)
+        lock (_lock)
         {
             if (queue.Callers > 0 || queue.Ended is not null)
             {
@@ -61,7 +62,7 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
             queue.Ended = queue.UnsubscribeAsync();
         }
         await queue.Ended.ConfigureAwait(false);
-        lock (_gate)
+        lock (_lock)
         {
             if (_queues.GetValueOrDefault(queue.Resource) == queue)
             {
@@ -82,7 +83,7 @@ internal sealed class RedlockQueue : IDisposable
     private readonly ILogger _logger;
     private readonly RedisChannel _channel;
     private readonly List<(ISubscriber Subscriber, Action<RedisChannel, RedisValue> Handler)> _subscriptions = [];
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly HashSet<int> _released = [];
     private TaskCompletionSource _wake = new();
     private int _awaited;
@@ -126,7 +127,7 @@ internal sealed class RedlockQueue : IDisposable
     /// <summary>Marks the start of an attempt. <see cref="WaitAsync"/> counts the releases since then.</summary>
     public void BeginAttempt()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _released.Clear();
             _awaited = int.MaxValue;
@@ -140,7 +141,7 @@ internal sealed class RedlockQueue : IDisposable
     public async Task WaitAsync(int releases, TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
         Task wake;
-        lock (_gate)
+        lock (_lock)
         {
             _awaited = releases;
             if (_released.Count >= releases)
@@ -200,7 +201,7 @@ internal sealed class RedlockQueue : IDisposable
 
     private void OnReleased(int node)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _released.Add(node);
             if (_released.Count >= _awaited)

@@ -25,28 +25,45 @@ public static class RedlockServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddKeyedSingleton<ILeaseProvider>(connectionName, (provider, _) =>
-        {
-            var options = new RedlockOptions();
-            var configuration = provider.GetService<IConfiguration>();
-            string Configured() => RedisConnectionString.Find(key => configuration?[key], connectionName, out var _) ?? "";
-            options.AddNodes(Configured());
-            var count = options.Nodes.Count;
-            options.Parsed = (index, node) =>
-            {
-                if (index < count)
-                {
-                    RedisConnectionString.FollowCredentials(
-                        configuration!, () => RedlockOptions.Split(Configured()).ElementAtOrDefault(index), node);
-                }
-            };
-            configure?.Invoke(options);
-            return options.Nodes.Count > 0
-                ? new RedlockProvider(options, provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RedlockProvider>>())
-                : throw new InvalidOperationException(
-                    $"No lock nodes are configured: set ConnectionStrings:{connectionName}"
-                    + $" or {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)}.");
-        });
+        services.TryAddKeyedSingleton<ILeaseProvider>(
+            connectionName,
+            (provider, _) => CreateProvider(provider, connectionName, configure));
         return services;
+    }
+
+    private static RedlockProvider CreateProvider(IServiceProvider services, string connectionName, Action<RedlockOptions>? configure)
+    {
+        var options = ReadOptions(services.GetService<IConfiguration>(), connectionName);
+        configure?.Invoke(options);
+        if (options.Nodes.Count == 0)
+        {
+            throw new InvalidOperationException(
+                $"No lock nodes are configured: set ConnectionStrings:{connectionName}"
+                + $" or {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)}.");
+        }
+
+        var clock = services.GetRequiredService<TimeProvider>();
+        return new RedlockProvider(options, clock, services.GetService<ILogger<RedlockProvider>>());
+    }
+
+    private static RedlockOptions ReadOptions(IConfiguration? configuration, string connectionName)
+    {
+        var options = new RedlockOptions();
+        options.AddNodes(ReadConnectionString());
+
+        // Nodes that the application adds in code do not follow the configuration.
+        var configuredCount = options.Nodes.Count;
+        options.Parsed = (index, node) =>
+        {
+            if (index < configuredCount)
+            {
+                RedisConnectionString.FollowCredentials(configuration!, () => ReadNode(index), node);
+            }
+        };
+        return options;
+
+        string ReadConnectionString() => RedisConnectionString.Find(key => configuration?[key], connectionName, out _) ?? "";
+
+        string? ReadNode(int index) => RedlockOptions.Split(ReadConnectionString()).ElementAtOrDefault(index);
     }
 }
