@@ -61,7 +61,7 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     }
 
     /// <summary>
-    /// Gets a value indicating whether the primary must be sentAt for its replicas (<c>ROLE</c>). This is necessary if the last reply is
+    /// Gets a value indicating whether the primary must be asked for its replicas (<c>ROLE</c>). This is necessary if the last reply is
     /// too old, or if a Sentinel lists a replica that the reply did not contain. It is always necessary if some replicas are never
     /// promoted, because only <c>ROLE</c> shows which replicas have acknowledged the writes.
     /// </summary>

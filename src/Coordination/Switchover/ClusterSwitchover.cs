@@ -63,7 +63,7 @@ public sealed class ClusterSwitchover
     /// the pause after 5 s.
     /// </param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It has no effect once the replica has been requestedAt to become the primary.
+    /// The token to monitor for cancellation requests. It has no effect once the replica has been asked to become the primary.
     /// </param>
     /// <returns>The old primary, the new primary, and the maximum time for which writes were paused.</returns>
     /// <exception cref="SwitchoverException">The switchover failed, or the nodes did not agree on the new primary in time.</exception>

@@ -235,7 +235,7 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>
-    /// Reads the reply to the canary: a write that was sent when the pause start. A <c>READONLY</c> error proves that writes stayed paused
+    /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that writes stayed paused
     /// until the old primary had become a replica. Otherwise, the pause expired, someone ended it, or the server failed.
     /// </summary>
     private static async Task<bool> WasRejectedByReplicaAsync(RespStream canary, TimeSpan bound)

@@ -13,12 +13,12 @@ internal sealed class SlotClaims
 {
     private const long GivenUp = -1;
 
-    private static readonly TimeSpan s_forgotten = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_staleTimeout = TimeSpan.FromSeconds(10);
 
     private readonly TimeProvider _clock;
     private readonly string?[] _owners = new string?[KeySlot.Count];
     private readonly long[] _epochs = new long[KeySlot.Count];
-    private readonly Dictionary<string, long> _named = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, long> _lastListedAt = new(StringComparer.Ordinal);
 
     public SlotClaims(TimeProvider clock)
     {
@@ -35,7 +35,7 @@ internal sealed class SlotClaims
         var now = _clock.GetTimestamp();
         foreach (var node in view.Nodes)
         {
-            _named[node.Id] = now;
+            _lastListedAt[node.Id] = now;
         }
         var changed = false;
         foreach (var node in view.Nodes)
@@ -89,13 +89,13 @@ internal sealed class SlotClaims
 
     private void ReleaseSlotsOfStaleNodes(long now)
     {
-        foreach (var (id, at) in _named)
+        foreach (var (id, at) in _lastListedAt)
         {
-            if (_clock.GetElapsedTime(at, now) < s_forgotten)
+            if (_clock.GetElapsedTime(at, now) < s_staleTimeout)
             {
                 continue;
             }
-            _named.Remove(id);
+            _lastListedAt.Remove(id);
             for (var slot = 0; slot < KeySlot.Count; slot++)
             {
                 if (_owners[slot] == id)

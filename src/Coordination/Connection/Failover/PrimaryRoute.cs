@@ -16,16 +16,16 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     private readonly Lock _lock = new();
     private readonly Dictionary<Socket, (EndPoint Node, bool Dedicated)> _sockets = [];
     // A switchover takes up to three seconds. Clients notice slightly later that their sockets were closed.
-    private static readonly TimeSpan s_handOver = TimeSpan.FromSeconds(4);
-    // A command that takes longer than s_stalled was delayed. A failover may be the cause if the command started within s_aftermath of it.
-    private static readonly TimeSpan s_stalled = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan s_aftermath = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_switchoverPeriod = TimeSpan.FromSeconds(4);
+    // A command that takes longer than s_delayThreshold was delayed. A failover may be the cause if the command started within s_failoverMargin of it.
+    private static readonly TimeSpan s_delayThreshold = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_failoverMargin = TimeSpan.FromSeconds(1);
 
     // Uses weak references, because a route can outlive its connections.
     private readonly ConditionalWeakTable<IConnectionMultiplexer, object?> _attached = [];
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private TaskCompletionSource? _gate;
-    private int _holding;
+    private int _gateHolders;
     private EndPoint? _former;
     private bool _planned;
     private IConnectionMultiplexer? _lastAttached;
@@ -74,7 +74,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             lock (_lock)
             {
-                return _planned && Clock.GetElapsedTime(_changedAt) < s_handOver;
+                return _planned && Clock.GetElapsedTime(_changedAt) < s_switchoverPeriod;
             }
         }
     }
@@ -136,7 +136,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             if (_primary is not null)
             {
-                _holding++;
+                _gateHolders++;
                 _gate ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             }
             if (!node.Equals(_primary))
@@ -158,7 +158,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         TaskCompletionSource? gate;
         lock (_lock)
         {
-            if (--_holding > 0)
+            if (--_gateHolders > 0)
             {
                 return;
             }
@@ -176,7 +176,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     {
         var changed = ChangedAt;
         var took = Clock.GetElapsedTime(start);
-        if (span is null || changed < start - (took >= s_stalled ? s_aftermath.TotalSeconds * Clock.TimestampFrequency : 0))
+        if (span is null || changed < start - (took >= s_delayThreshold ? s_failoverMargin.TotalSeconds * Clock.TimestampFrequency : 0))
         {
             return;
         }
