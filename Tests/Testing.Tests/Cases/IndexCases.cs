@@ -33,7 +33,7 @@ public abstract class IndexCases : TestHosts
     [Theory]
     [InlineData(":by-owner/")]
     [InlineData(":=code/")]
-    public async Task Comparison_with_the_model_finds_a_lost_removal(string key)
+    public async Task Model_comparison_detects_an_index_entry_that_was_not_removed(string key)
     {
         await StartAsync(redis => ForgetfulStorage.Install(redis.Record<Hold>(Declare).Services, key));
 
@@ -41,7 +41,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Expired_record_leaves_its_lists_and_frees_its_unique_value_at_once()
+    public async Task Expired_record_leaves_its_indexes_and_frees_its_unique_value_at_once()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("A1", new Hold("ann", "x", 1), TimeSpan.FromMilliseconds(50)));
@@ -68,7 +68,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Listing_inside_a_transaction_is_refused()
+    public async Task Listing_inside_a_transaction_is_rejected()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
 
@@ -76,7 +76,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Query_that_does_not_fit_the_declaration_is_refused()
+    public async Task Query_that_does_not_match_the_index_declaration_is_rejected()
     {
         await StartAsync(redis => redis.Record<Hold>(record => Declare(record.Index("by-phase", hold => hold.Phase))));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1, Phase.Closed)));
@@ -90,7 +90,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Unique_value_in_several_partitions_must_be_declared_per_partition_key()
+    public async Task Unique_index_on_a_partitioned_record_must_be_scoped_to_the_partition_key()
     {
         await StartAsync(redis => redis.Partition("tenants", 2).Record<Hold>(record => record.UniquePerPartitionKey("code", h => h.Code)));
         foreach (var tenant in new[] { "a", "b", "c" })
@@ -108,7 +108,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Later_index_refuses_queries_until_built_and_then_refuses_old_writers()
+    public async Task New_index_rejects_queries_until_it_is_built_and_then_rejects_old_writers()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
@@ -131,12 +131,17 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_without_an_index_removes_it()
+    public async Task Rewrite_removes_an_index_only_if_the_removal_is_declared()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));
-        var plain = await StoreAsync();
+        var rolledBack = await StoreAsync();
+        var plain = await StoreAsync(redis => redis.Record<Hold>(
+            record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => rolledBack.RewriteAsync<Hold>());
         await Assert.ThrowsAsync<InvalidOperationException>(() => plain.WriteAsync(tx => tx.Set("b", new Hold("ann", "x", 1))));
+        Assert.Equal("a", (await Store.FindAsync<Hold>("code", "x"))?.Key);
 
         await plain.RewriteAsync<Hold>();
 
@@ -158,6 +163,20 @@ public abstract class IndexCases : TestHosts
         await current.WriteAsync(tx => tx.Delete<Hold>("a"));
         await current.RewriteAsync<Hold>();
         Assert.Equal("b", (await current.FindAsync<Hold>("code", "x"))?.Key);
+    }
+
+    [Fact]
+    public async Task Integer_that_an_index_cannot_order_exactly_is_rejected()
+    {
+        const long Largest = (1L << 53) - 1;
+        await StartAsync(redis => redis.Record<Account>(record => record.OrderedIndex("all", account => account.Balance)));
+        await Store.WriteAsync(tx => tx.Set("a", new Account(Largest)));
+        await Store.WriteAsync(tx => tx.Set("b", new Account(Largest - 1)));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(Largest + 2))));
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("c", new Account(long.MinValue))));
+
+        Assert.Equal(["b", "a"], (await Store.ListAsync<Account>("all")).Items.Select(item => item.Key));
     }
 
     protected abstract Task SoonAsync(Func<Task> assertions);

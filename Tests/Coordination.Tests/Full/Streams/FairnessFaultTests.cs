@@ -1,3 +1,5 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
 using AspireRedis.Harness;
 using AspireRedis.Puppet.Holding;
 using StackExchange.Redis;
@@ -7,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Killed_connections_and_a_failover_keep_each_effect_single_and_in_order()
+    public async Task Events_take_effect_once_and_in_order_despite_killed_connections_and_a_failover()
     {
         const int Count = 200;
         await using var one = await TestHost.StartAsync(redis.ConnectionString, app => FairCredits.AddTo(app, "fair"));
@@ -33,7 +35,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Events_of_a_crashed_instance_come_before_later_ones_with_their_key()
+    public async Task Events_of_a_crashed_instance_run_before_later_events_with_the_same_key()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -57,7 +59,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Trimming_keeps_a_backlog_and_a_full_server_still_drains_it()
+    public async Task Backlog_survives_trimming_and_drains_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -78,7 +80,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Group_with_fairness_keys_needs_only_the_rules_of_a_handler()
+    public async Task Group_with_fairness_keys_needs_only_the_ACL_rules_of_a_handler()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -99,6 +101,72 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
             async () => await groups.ListBacklogsAsync("events:fair", "g") is [{ Count: 1 }], "the event is sorted");
         Assert.Equal(1, await groups.DeleteBacklogAsync("events:fair", "g", "a"));
         Assert.True(await groups.ResumeKeyAsync("events:fair", "g", "a"));
+    }
+
+    [Fact]
+    public async Task Group_whose_keys_are_all_paused_does_not_look_stopped()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{waiting}");
+        await client.PublishAsync(topic, new Numbered(1));
+        await client.Groups.CreateAsync("{waiting}", "g", StartPosition.Beginning);
+        await client.Groups.PauseKeyAsync("{waiting}", "g", "tenant");
+
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g" });
+
+        await Eventually.HoldsAsync(async () =>
+        {
+            var status = await client.Groups.DescribeAsync("{waiting}", "g");
+            Assert.True(status is { Lag: 1, Consumers: 1 }, $"{status}");
+            Assert.True(status.OldestPendingAge > TimeSpan.FromSeconds(2), $"{status}");
+            Assert.True(status.SilentFor < TimeSpan.FromSeconds(1), $"{status}");
+        }, "the instance shows that it is running");
+    }
+
+    [Fact]
+    public async Task Other_clients_see_the_true_delivery_count_of_a_fair_event()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{counted}");
+        await client.PublishAsync(topic, new Numbered(1));
+        var options = new ConsumerGroupOptions { Group = "g", RetryDelay = TimeSpan.FromMilliseconds(1) };
+        List<int> counts = [];
+
+        await using var group = new RunningGroup<Numbered>(client, topic, options, async (message, _) =>
+        {
+            var pending = await client.Database.StreamPendingMessagesAsync("{counted}", "g", 1, RedisValue.Null);
+            counts.Add(pending[0].DeliveryCount);
+            if (message.DeliveryCount < 3)
+            {
+                throw new IOException();
+            }
+        });
+
+        await group.AcknowledgedAsync(1);
+        Assert.Equal([1, 2, 3], counts);
+    }
+
+    [Fact]
+    public async Task Holding_back_a_group_also_stops_handlers_that_wait_for_a_permit()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = Numbered.Topic("{held}");
+        await client.PublishAsync(topic, Enumerable.Range(0, 5).Select(number => new Numbered(number)));
+        var options = new ConsumerGroupOptions { Group = "g", MaxGroupRate = 5 };
+        var delay = TimeSpan.FromSeconds(3);
+        ConcurrentQueue<long> starts = [];
+
+        await using var group = new RunningGroup<Numbered>(client, topic, options, (_, _) =>
+        {
+            starts.Enqueue(Stopwatch.GetTimestamp());
+            return starts.Count == 2 ? throw new RetryLaterException(delay, RetryScope.Group) : Task.CompletedTask;
+        });
+
+        await group.AcknowledgedAsync(5);
+        Assert.True(Stopwatch.GetElapsedTime(starts.ElementAt(1), starts.ElementAt(3)) > delay * 0.9);
     }
 
     private static TestTopic<Numbered> FairTopic(string name)
