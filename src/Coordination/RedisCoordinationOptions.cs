@@ -46,14 +46,19 @@ public sealed class RedisCoordinationOptions
     {
         OptionRange.CheckDefined(Durability);
         OptionRange.Check(StreamRetentionPeriod, TimeSpan.Zero, TimeSpan.MaxValue);
-        if (!JsonSerializer.IsReflectionEnabledByDefault && !SerializerOptions.IsReadOnly)
+        if (SerializerOptions.IsReadOnly)
         {
-            SerializerOptions.TypeInfoResolverChain.Add(JobJson.Default);
+            return;
         }
-        else if (!SerializerOptions.IsReadOnly)
+
+        if (JsonSerializer.IsReflectionEnabledByDefault)
         {
             SerializerOptions.TypeInfoResolverChain.Add(new DefaultJsonTypeInfoResolver());
             SerializerOptions.Converters.Add(new EnumNames());
+        }
+        else
+        {
+            SerializerOptions.TypeInfoResolverChain.Add(JobJson.Default);
         }
         SerializerOptions.MakeReadOnly();
     }

@@ -90,7 +90,11 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
 
     // Replicas receive writes in order. Once they have acknowledged the script's write, they also have the leases.
     private static LeaseOptions LockOptionsOf(ScriptOptions options)
-        => (options.LockOptions ?? LeaseOptions.Default) with { Durability = Durability.Memory, OnlyFencedWrites = true };
+        => (options.LockOptions ?? LeaseOptions.Default) with
+        {
+            Durability = Durability.Memory,
+            OnlyFencedWrites = true,
+        };
 
     /// <summary>Returns the zero-based index of the lease that kept a script from running; null for any other failure.</summary>
     private static int? RefusedLeaseOf(Exception failure)

@@ -13,7 +13,7 @@ internal abstract class Lease : IAsyncDisposable
     private static readonly TimeSpan s_maxRetryInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly Activity? _activity = Activity.Current;
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly long _acquiredAt;
     // Fires when the next renewal is due or, during a renewal, when the lease expires. Most leases are released before the first renewal,
     // and stopping a timer is cheaper than stopping a loop.
@@ -40,7 +40,7 @@ internal abstract class Lease : IAsyncDisposable
         _validUntil = validUntil;
         _acquiredAt = clock.GetTimestamp();
         _timer = Background.Start(() => clock.CreateTimer(
-            static lease => ((Lease)lease!).OnTimer(), this, Due(UntilNextRenewal()), Timeout.InfiniteTimeSpan));
+            static lease => ((Lease)lease!).OnTimer(), this, RoundUp(UntilNextRenewal()), Timeout.InfiniteTimeSpan));
     }
 
     private enum State
@@ -60,7 +60,7 @@ internal abstract class Lease : IAsyncDisposable
     {
         get
         {
-            lock (_gate)
+            lock (_lock)
             {
                 // Created on demand, because most holders never use it. Never disposed, because callers may keep using its token.
                 if (_lost is null)
@@ -98,11 +98,14 @@ internal abstract class Lease : IAsyncDisposable
     protected LeaseTelemetry Telemetry { get; }
 
     /// <summary>
-    /// Returns the timestamp until which a lease that was requested at <paramref name="asked"/> is valid. The safety margin for clock drift
+    /// Returns the timestamp until which a lease that was requested at <paramref name="sentAt"/> is valid. The safety margin for clock drift
     /// is 1% of the TTL plus 2 ms, as the Redis documentation recommends for Redlock.
     /// </summary>
-    public static long ValidUntil(TimeProvider clock, long asked, TimeSpan ttl)
-        => asked + (long)(((ttl * 0.99) - TimeSpan.FromMilliseconds(2)).TotalSeconds * clock.TimestampFrequency);
+    public static long ValidUntil(TimeProvider clock, long sentAt, TimeSpan ttl)
+    {
+        var safeTtl = (ttl * 0.99) - TimeSpan.FromMilliseconds(2);
+        return sentAt + (long)(safeTtl.TotalSeconds * clock.TimestampFrequency);
+    }
 
     public LeaseLostException ReportFenceRejection()
     {
@@ -113,7 +116,7 @@ internal abstract class Lease : IAsyncDisposable
     /// <summary>Releases the lease. Does not throw if Redis is unavailable; the lease then expires on its own.</summary>
     public ValueTask DisposeAsync()
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_state == State.Released)
             {
@@ -151,7 +154,7 @@ internal abstract class Lease : IAsyncDisposable
     /// <param name="validUntil">The new expiry time. It is ignored if it is earlier than the current one.</param>
     public void ExtendTo(long validUntil)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_state == State.Held)
             {
@@ -165,7 +168,7 @@ internal abstract class Lease : IAsyncDisposable
     public void Lose()
     {
         CancellationTokenSource? lost;
-        lock (_gate)
+        lock (_lock)
         {
             if (_state != State.Held)
             {
@@ -219,13 +222,14 @@ internal abstract class Lease : IAsyncDisposable
 
     private bool TryBeginRenewal()
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_state != State.Held || _isRenewing)
             {
                 return false;
             }
-            _mustRenew = _isRenewing = true;
+            _mustRenew = true;
+            _isRenewing = true;
             SetTimer(Remaining);
             return true;
         }
@@ -235,7 +239,7 @@ internal abstract class Lease : IAsyncDisposable
     {
         // Read the clock before sending the request. Redis starts the TTL later, so the holder never considers the lease valid for too
         // long.
-        var asked = Clock.GetTimestamp();
+        var sentAt = Clock.GetTimestamp();
         var retryAfter = TimeSpan.Zero;
         try
         {
@@ -250,7 +254,7 @@ internal abstract class Lease : IAsyncDisposable
             _activity?.AddEvent(new ActivityEvent("lease.renewal_failed"));
             retryAfter = Min(s_maxRetryInterval, Options.Ttl / 10);
         }
-        lock (_gate)
+        lock (_lock)
         {
             _isRenewing = false;
             if (retryAfter > TimeSpan.Zero)
@@ -263,15 +267,15 @@ internal abstract class Lease : IAsyncDisposable
             }
             _mustRenew = Options.AutoRenew;
         }
-        ExtendTo(ValidUntil(Clock, asked, Options.Ttl));
+        ExtendTo(ValidUntil(Clock, sentAt, Options.Ttl));
     }
 
     private TimeSpan UntilNextRenewal() => _mustRenew && !_isRenewing ? Min(Options.RenewalInterval, Remaining) : Remaining;
 
-    private void SetTimer(TimeSpan time) => _timer.Change(Due(time), Timeout.InfiniteTimeSpan);
+    private void SetTimer(TimeSpan time) => _timer.Change(RoundUp(time), Timeout.InfiniteTimeSpan);
 
     // Timers have a resolution of one millisecond. Without rounding up, the timer would fire too early.
-    private static TimeSpan Due(TimeSpan time) => TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(time.TotalMilliseconds)));
+    private static TimeSpan RoundUp(TimeSpan time) => TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(time.TotalMilliseconds)));
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 }

@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner, LeaseOptions options)
 {
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private TaskCompletionSource? _signal;
     private bool _isWoken;
     private bool _isResynchronising;
@@ -63,7 +63,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// <param name="resynchronise">true if all waiters in this process may have lost their positions in the queue.</param>
     public void Wake(bool resynchronise = false)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _isResynchronising |= resynchronise;
             _isWoken = true;
@@ -77,7 +77,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// <returns>true if the attempt can begin; false if the call already has its lease or is closed.</returns>
     public bool TryBeginAttempt(out bool isResynchronising)
     {
-        lock (_gate)
+        lock (_lock)
         {
             isResynchronising = _isResynchronising;
             _isResynchronising = false;
@@ -95,7 +95,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// <summary>Records that the call is in the queue. It did not have the lease yet at the time <paramref name="queuedAt"/>.</summary>
     public void OnQueued(long queueToken, long queuedAt)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _queueToken = queueToken;
             _queuedAt = queuedAt;
@@ -109,9 +109,15 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// </param>
     public bool TryHandOff(long queueToken, Func<long, Lease?> create)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (_isClosed || _lease is not null || queueToken == 0 || queueToken != _queueToken || create(_queuedAt) is not { } lease)
+            if (_isClosed || _lease is not null || queueToken == 0 || queueToken != _queueToken)
+            {
+                return false;
+            }
+
+            var lease = create(_queuedAt);
+            if (lease is null)
             {
                 return false;
             }
@@ -125,7 +131,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// <returns>true if the call can use the lease; false if the call was closed in the meantime.</returns>
     public bool TryAccept(Lease lease)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (!_isClosed)
             {
@@ -139,13 +145,14 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     /// <returns>true if the call is closed; false if it already has its lease.</returns>
     public bool TryClose()
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_lease is not null)
             {
                 return false;
             }
-            _isClosed = _isWoken = true;
+            _isClosed = true;
+            _isWoken = true;
             _signal?.TrySetResult();
             return true;
         }
@@ -155,7 +162,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     public async Task WaitAsync(TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
         Task signal;
-        lock (_gate)
+        lock (_lock)
         {
             if (_isWoken || _lease is not null)
             {

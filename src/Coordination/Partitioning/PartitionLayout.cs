@@ -78,12 +78,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
         var parts = stored.Split('\t');
         if (type is not null && !isNamed && parts is [_, var owner, ..] && owner != type.ToString())
         {
-            throw new InvalidOperationException($"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
+            throw new InvalidOperationException(
+                $"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
                 + "Configure a Name: another one for separate data, or the same one if the class has moved or shares the data.");
         }
         if (parts[0] != _text)
         {
-            throw new PartitionException($"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
+            throw new PartitionException(
+                $"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
                 + "in every service. To change them, use a new name.");
         }
         _storedIndexes = parts.ElementAtOrDefault(2) ?? "";

@@ -166,10 +166,13 @@ internal sealed class Schema
             var name = Reflected.PlainName(field.Name);
             if (!stored.Contains(name))
             {
-                throw Refusal($"{path}.{name}", "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private "
+                throw Refusal(
+                    $"{path}.{name}",
+                    "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private "
                     + "setter or field, or [JsonIgnore] if it need not be stored.");
             }
-            if (stored[name].All(property => property.AttributeProvider is MemberInfo member && Reflected.Hides(member, field)))
+            var members = stored[name].Select(property => property.AttributeProvider as MemberInfo);
+            if (members.All(member => member is not null && Reflected.Hides(member, field)))
             {
                 throw Refusal($"{path}.{name}", $"It hides a member of {field.DeclaringType!.Name}. Rename it, or override that member.");
             }

@@ -64,7 +64,11 @@ internal sealed class ChannelBuffer(int capacity)
         lock (_lock)
         {
             var item = _items.Dequeue();
-            _messages -= item.Gap is null ? 1 : 0;
+            if (item.Gap is null)
+            {
+                _messages--;
+            }
+
             _bytes -= item.Payload.Length();
             if (ReferenceEquals(item, _last))
             {

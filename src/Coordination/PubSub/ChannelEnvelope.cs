@@ -46,8 +46,11 @@ internal static class ChannelEnvelope
             ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
             return (value, Text(root, StreamFields.EventId) ?? "", context);
         }
-        catch (Exception e)
-            when (e is JsonException or KeyNotFoundException or InvalidOperationException or NotSupportedException or FormatException)
+        catch (Exception e) when (e is JsonException
+            or KeyNotFoundException
+            or InvalidOperationException
+            or NotSupportedException
+            or FormatException)
         {
             throw new StreamDecodeException($"'{channel.Name}' cannot be read: {e.Message}");
         }

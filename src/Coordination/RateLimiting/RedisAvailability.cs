@@ -11,7 +11,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
     /// <summary>The time between two attempts to call Redis while it is unavailable.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
 
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private long _lastAnswer;
     private long _retryAt;
     private volatile bool _isUnavailable;
@@ -23,7 +23,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return true;
         }
-        lock (_gate)
+        lock (_lock)
         {
             var isDue = clock.GetTimestamp() >= _retryAt;
             if (isDue)
@@ -39,7 +39,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         Volatile.Write(ref _lastAnswer, clock.GetTimestamp());
         if (_isUnavailable)
         {
-            lock (_gate)
+            lock (_lock)
             {
                 if (_isUnavailable)
                 {
@@ -60,7 +60,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return;
         }
-        lock (_gate)
+        lock (_lock)
         {
             SetRetry();
             if (!_isUnavailable)

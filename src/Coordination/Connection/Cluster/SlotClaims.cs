@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Connection;
 /// </remarks>
 internal sealed class SlotClaims
 {
-    private const long GivenUp = -1;
+    private const long Unclaimed = -1;
 
     private static readonly TimeSpan s_staleTimeout = TimeSpan.FromSeconds(10);
 
@@ -23,7 +23,7 @@ internal sealed class SlotClaims
     public SlotClaims(TimeProvider clock)
     {
         _clock = clock;
-        Array.Fill(_epochs, GivenUp);
+        Array.Fill(_epochs, Unclaimed);
     }
 
     /// <summary>Returns the ID of the node that serves a slot; null if it is not known.</summary>
@@ -38,27 +38,33 @@ internal sealed class SlotClaims
             _lastListedAt[node.Id] = now;
         }
         var changed = false;
-        foreach (var node in view.Nodes)
+        foreach (var primary in view.Nodes.Where(node => node.IsPrimary))
         {
-            if (!node.IsPrimary)
+            changed |= ApplyClaims(primary);
+        }
+
+        ReleaseUnclaimedSlots(view.Nodes.First(node => node.Id == view.ReporterId));
+        ReleaseSlotsOfStaleNodes(now);
+        return changed;
+    }
+
+    /// <summary>Returns true if a slot has a new owner.</summary>
+    private bool ApplyClaims(ClusterNodeState primary)
+    {
+        var changed = false;
+        foreach (var (first, last) in primary.Slots)
+        {
+            for (var slot = first; slot <= last; slot++)
             {
-                continue;
-            }
-            foreach (var (first, last) in node.Slots)
-            {
-                for (var slot = first; slot <= last; slot++)
+                if (primary.Epoch > _epochs[slot])
                 {
-                    if (node.Epoch > _epochs[slot])
-                    {
-                        _epochs[slot] = node.Epoch;
-                        changed |= _owners[slot] != node.Id;
-                        _owners[slot] = node.Id;
-                    }
+                    _epochs[slot] = primary.Epoch;
+                    changed |= _owners[slot] != primary.Id;
+                    _owners[slot] = primary.Id;
                 }
             }
         }
-        ReleaseUnclaimedSlots(view.Nodes.First(n => n.Id == view.ReporterId));
-        ReleaseSlotsOfStaleNodes(now);
+
         return changed;
     }
 
@@ -67,22 +73,24 @@ internal sealed class SlotClaims
     /// </summary>
     private void ReleaseUnclaimedSlots(ClusterNodeState self)
     {
-        var slot = 0;
+        var start = 0;
         foreach (var (first, last) in self.Slots.Order())
         {
-            Until(first);
-            slot = last + 1;
+            Release(self.Id, start, end: first);
+            start = last + 1;
         }
-        Until(KeySlot.Count);
 
-        void Until(int end)
+        Release(self.Id, start, end: KeySlot.Count);
+    }
+
+    /// <summary>Lets any node claim the slots of an owner in a range, which excludes its end.</summary>
+    private void Release(string owner, int start, int end)
+    {
+        for (var slot = start; slot < end; slot++)
         {
-            for (; slot < end; slot++)
+            if (_owners[slot] == owner)
             {
-                if (_owners[slot] == self.Id)
-                {
-                    _epochs[slot] = GivenUp;
-                }
+                _epochs[slot] = Unclaimed;
             }
         }
     }
@@ -96,13 +104,7 @@ internal sealed class SlotClaims
                 continue;
             }
             _lastListedAt.Remove(id);
-            for (var slot = 0; slot < KeySlot.Count; slot++)
-            {
-                if (_owners[slot] == id)
-                {
-                    _epochs[slot] = GivenUp;
-                }
-            }
+            Release(id, start: 0, end: KeySlot.Count);
         }
     }
 }

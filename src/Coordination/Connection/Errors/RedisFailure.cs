@@ -73,7 +73,9 @@ public static class RedisFailure
     /// the earlier attempt may have been applied.
     /// </summary>
     internal static bool ImpliesNotApplied(Exception exception)
-        => exception is CoordinationException { Outcome: WriteOutcome.NotApplied } or RedisServerException or ObjectDisposedException;
+        => exception is CoordinationException { Outcome: WriteOutcome.NotApplied }
+            or RedisServerException
+            or ObjectDisposedException;
 
     /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
     internal static async Task<T> AsReadAsync<T>(this Task<T> call)
@@ -91,8 +93,11 @@ public static class RedisFailure
     /// <summary>Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.</summary>
     internal static bool IsOnOtherNode(Exception exception) => exception switch
     {
-        RedisServerException e => e.Kind is RedisErrorKind.Moved or RedisErrorKind.Ask or RedisErrorKind.UnknownRedirectTarget
-            or RedisErrorKind.TryAgain or RedisErrorKind.ClusterDown,
+        RedisServerException e => e.Kind is RedisErrorKind.Moved
+            or RedisErrorKind.Ask
+            or RedisErrorKind.UnknownRedirectTarget
+            or RedisErrorKind.TryAgain
+            or RedisErrorKind.ClusterDown,
         // The client cannot follow a MOVED or ASK reply, because the library's tunnel leads all its connections to the same node.
         RedisConnectionException { FailureType: ConnectionFailureType.UnableToConnect } e
             => e.Message.Contains(" serving hashslot ", StringComparison.Ordinal),

@@ -9,8 +9,13 @@ public sealed class RedisOutcomeUnknownException : CoordinationException
     /// <summary>Initializes a new instance of the <see cref="RedisOutcomeUnknownException"/> class.</summary>
     /// <param name="innerException">The error that occurred while the client was waiting for the reply, or retrying.</param>
     public RedisOutcomeUnknownException(Exception innerException)
-        : base(WriteOutcome.Unknown, FailureCause.Outage, "The reply was lost, so the outcome is unknown: "
-            + (innerException is RedisUnavailableException ? "no primary accepted a retry in time." : innerException?.Message), innerException)
+        : base(WriteOutcome.Unknown, FailureCause.Outage, Describe(innerException), innerException)
     {
+    }
+
+    private static string Describe(Exception? cause)
+    {
+        var reason = cause is RedisUnavailableException ? "no primary accepted a retry in time." : cause?.Message;
+        return $"The reply was lost, so the outcome is unknown: {reason}";
     }
 }

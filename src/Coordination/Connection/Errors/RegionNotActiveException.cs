@@ -35,7 +35,8 @@ public sealed class RegionNotActiveException : CoordinationException
     /// Returns true if a write failed because its region is not active. Recognizes both this exception and the server's error.
     /// </summary>
     internal static bool IsCauseOf(Exception exception)
-        => exception is RegionNotActiveException or RedisOutcomeUnknownException { InnerException: RegionNotActiveException }
+        => exception is RegionNotActiveException
+            || exception is RedisOutcomeUnknownException { InnerException: RegionNotActiveException }
             || exception.HasCode(ErrorCode);
 
     private static string Describe(string region, string? activeRegion, long epoch)

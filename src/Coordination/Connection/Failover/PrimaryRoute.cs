@@ -13,13 +13,14 @@ namespace AspireRedis.Coordination.Connection;
 /// </remarks>
 internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock)
 {
-    private readonly Lock _lock = new();
-    private readonly Dictionary<Socket, (EndPoint Node, bool Dedicated)> _sockets = [];
     // A switchover takes up to three seconds. Clients notice slightly later that their sockets were closed.
     private static readonly TimeSpan s_switchoverPeriod = TimeSpan.FromSeconds(4);
-    // A command that takes longer than s_delayThreshold was delayed. A failover may be the cause if the command started within s_failoverMargin of it.
+    // A command that takes longer than the threshold was delayed. A failover may be the cause if the command started within the margin.
     private static readonly TimeSpan s_delayThreshold = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_failoverMargin = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private readonly Dictionary<Socket, (EndPoint Node, bool Dedicated)> _sockets = [];
 
     // Uses weak references, because a route can outlive its connections.
     private readonly ConditionalWeakTable<IConnectionMultiplexer, object?> _attached = [];
@@ -86,7 +87,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             lock (_lock)
             {
-                return [.. _attached.Select(a => a.Key)];
+                return [.. _attached.Select(entry => entry.Key)];
             }
         }
     }
@@ -114,7 +115,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
             {
                 throw new IOException($"{EndPointCollection.ToString(node)} is no longer the primary.");
             }
-            foreach (var closed in _sockets.Keys.Where(s => s.SafeHandle.IsClosed).ToList())
+            foreach (var closed in _sockets.Keys.Where(known => known.SafeHandle.IsClosed).ToList())
             {
                 _sockets.Remove(closed);
             }
@@ -174,9 +175,9 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     /// </summary>
     public void RecordDelay(Activity? span, long start)
     {
-        var changed = ChangedAt;
         var took = Clock.GetElapsedTime(start);
-        if (span is null || changed < start - (took >= s_delayThreshold ? s_failoverMargin.TotalSeconds * Clock.TimestampFrequency : 0))
+        var margin = took >= s_delayThreshold ? s_failoverMargin.TotalSeconds * Clock.TimestampFrequency : 0;
+        if (span is null || ChangedAt < start - margin)
         {
             return;
         }
@@ -209,10 +210,10 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     /// old primary could still receive buffered commands when it resumes after a pause.
     /// </summary>
     /// <param name="dedicated">true to close dedicated connections too.</param>
-    public void Fence(bool dedicated) => Close(s => !s.Node.Equals(_primary) && (dedicated || !s.Dedicated));
+    public void Fence(bool dedicated) => Close(socket => !socket.Node.Equals(_primary) && (dedicated || !socket.Dedicated));
 
     /// <summary>Resets all dedicated connections, including those to the current primary.</summary>
-    public void CloseDedicated() => Close(s => s.Dedicated);
+    public void CloseDedicated() => Close(socket => socket.Dedicated);
 
     /// <summary>Resets all connections, so that the clients check the node's role again.</summary>
     public void CloseAll() => Close(static _ => true);
@@ -222,7 +223,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         List<Socket> stale;
         lock (_lock)
         {
-            stale = [.. _sockets.Where(s => isToBeClosed(s.Value)).Select(s => s.Key)];
+            stale = [.. _sockets.Where(entry => isToBeClosed(entry.Value)).Select(entry => entry.Key)];
             foreach (var socket in stale)
             {
                 _sockets.Remove(socket);

@@ -17,7 +17,7 @@ internal static class ConnectionAttempt
         }
         catch (OperationCanceledException)
         {
-            _ = connecting.Observed().ContinueWith(static t => t.Result.Dispose(), CancellationToken.None,
+            _ = connecting.Observed().ContinueWith(static task => task.Result.Dispose(), CancellationToken.None,
                 TaskContinuationOptions.OnlyOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
             throw;
         }

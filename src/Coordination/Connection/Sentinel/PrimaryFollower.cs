@@ -430,7 +430,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             : refusal.Message;
         if (PermissionDenied.Is(refusal))
         {
-            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, see docs/security.md";
+            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, "
+                + "see docs/security.md";
         }
         _refusal = text;
         var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;

@@ -54,7 +54,8 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
     public static SentinelView Of(IReadOnlyList<object?> replies, TimeProvider clock)
     {
-        if (replies is not [string id, var state, object?[] replicaReplies, object?[] sentinelReplies, object?[] and [string host, string port]]
+        if (replies is not [string id, var state, object?[] replicaReplies, object?[] sentinelReplies, object?[] address]
+            || address is not [string host, string port]
             || NodeAddress.Parse(host, port) is not { } primary)
         {
             throw new IOException("The Sentinel's replies have an unknown format.");

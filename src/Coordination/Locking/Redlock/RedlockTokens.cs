@@ -55,9 +55,16 @@ internal sealed class RedlockTokens(TimeProvider clock)
     public void Learn(long seen)
     {
         var ahead = seen - Microseconds();
-        for (var known = Volatile.Read(ref _ahead); ahead > known && ahead <= MaxAhead; known = Volatile.Read(ref _ahead))
+        if (ahead > MaxAhead)
+        {
+            return;
+        }
+
+        var known = Volatile.Read(ref _ahead);
+        while (ahead > known)
         {
             Interlocked.CompareExchange(ref _ahead, ahead, known);
+            known = Volatile.Read(ref _ahead);
         }
     }
 
