@@ -39,8 +39,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
 
     /// <summary>Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.</summary>
     public static Partitions? Parse(string text)
-        => text.Split(" partitions '", 2) is [var count, var quoted]
-            ? new(quoted[..^1], int.Parse(count, CultureInfo.InvariantCulture)) : null;
+    {
+        if (text.Split(" partitions '", 2) is not [var count, var quotedName])
+        {
+            return null;
+        }
+
+        return new Partitions(quotedName[..^1], int.Parse(count, CultureInfo.InvariantCulture));
+    }
 
     public int NumberOf(string key) => partitions?.NumberOf(key) ?? 0;
 
@@ -51,7 +57,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <exception cref="PartitionException">Redis has other partitions.</exception>
     /// <exception cref="RedisUnavailableException">No primary replied in time.</exception>
     public ValueTask EnsureAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
-        => Environment.TickCount64 < Volatile.Read(ref _validUntil) ? default : new(CompareAsync(deployment, store, cancellationToken));
+    {
+        if (Environment.TickCount64 < Volatile.Read(ref _validUntil))
+        {
+            return ValueTask.CompletedTask;
+        }
+
+        return new ValueTask(CompareAsync(deployment, store, cancellationToken));
+    }
 
     /// <summary>Checks the text in Redis, and notes its <see cref="FirstIndexes"/>.</summary>
     /// <exception cref="PartitionException">The stored text describes other partitions.</exception>
@@ -65,12 +78,14 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
         var parts = stored.Split('\t');
         if (type is not null && !isNamed && parts is [_, var owner, ..] && owner != type.ToString())
         {
-            throw new InvalidOperationException($"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
+            throw new InvalidOperationException(
+                $"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
                 + "Configure a Name: another one for separate data, or the same one if the class has moved or shares the data.");
         }
         if (parts[0] != _text)
         {
-            throw new PartitionException($"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
+            throw new PartitionException(
+                $"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
                 + "in every service. To change them, use a new name.");
         }
         _storedIndexes = parts.ElementAtOrDefault(2) ?? "";
@@ -79,12 +94,23 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     private async Task CompareAsync(RedisDeployment deployment, bool store, CancellationToken cancellationToken)
     {
         RedisKey key = $"{name}:partitions";
-        // A standby region rejects scripts, but must still serve reads.
-        var stored = store
-            ? (string?)await deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken).AsReadAsync().ConfigureAwait(false)
-            : (string?)await deployment.RunAsync(
-                key, database => database.StringGetAsync(key, CommandFlags.DemandMaster), repeatable: true, cancellationToken)
-                .AsReadAsync().ConfigureAwait(false);
+        string? stored;
+        if (store)
+        {
+            var write = deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken);
+            stored = (string?)await write.AsReadAsync().ConfigureAwait(false);
+        }
+        else
+        {
+            // A standby region rejects scripts, but must still serve reads.
+            var read = deployment.RunAsync(
+                key,
+                database => database.StringGetAsync(key, CommandFlags.DemandMaster),
+                repeatable: true,
+                cancellationToken);
+            stored = await read.AsReadAsync().ConfigureAwait(false);
+        }
+
         ThrowIfOther(stored);
         if (stored is not null)
         {
