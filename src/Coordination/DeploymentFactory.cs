@@ -15,7 +15,9 @@ internal static class DeploymentFactory
     /// <summary>Creates the deployment, which connects in the background.</summary>
     /// <param name="provider">The services of the application.</param>
     /// <param name="connectionName">The name of the connection string.</param>
-    /// <param name="guarded">The services that may contain a write guard; null if the deployment cannot belong to a region.</param>
+    /// <param name="guarded">
+    /// The services that may contain a write guard; null if the deployment cannot belong to a region.
+    /// </param>
     public static RedisDeployment Connect(IServiceProvider provider, string connectionName, IServiceCollection? guarded)
     {
         var configuration = provider.GetService<IConfiguration>();
@@ -84,10 +86,13 @@ internal static class DeploymentFactory
     }
 
     /// <summary>
-    /// Returns the options of Aspire's Redis client if it connects to the same servers; otherwise, null. They can contain a way to sign in
-    /// that a connection string cannot express, such as Microsoft Entra ID.
+    /// Returns the options of Aspire's Redis client if it connects to the same servers; otherwise, null. They can
+    /// contain a way to sign in that a connection string cannot express, such as Microsoft Entra ID.
     /// </summary>
-    private static ConfigurationOptions? FindAspireOptions(IServiceProvider provider, string connectionName, ConfigurationOptions own)
+    private static ConfigurationOptions? FindAspireOptions(
+        IServiceProvider provider,
+        string connectionName,
+        ConfigurationOptions own)
     {
         var monitor = provider.GetRequiredService<IOptionsMonitor<ConfigurationOptions>>();
         try
@@ -103,11 +108,13 @@ internal static class DeploymentFactory
     }
 
     /// <summary>
-    /// Returns the write guard, even if the application registered it as a different service type. If the guard were ignored, a standby
-    /// region could accept writes.
+    /// Returns the write guard, even if the application registered it as a different service type. If the guard were
+    /// ignored, a standby region could accept writes.
     /// </summary>
     /// <returns>The write guard; null if there is none.</returns>
-    /// <exception cref="InvalidOperationException">The write guard is not registered as its own type, so it cannot be resolved.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The write guard is not registered as its own type, so it cannot be resolved.
+    /// </exception>
     private static IWriteGuardProvider? FindWriteGuard(IServiceProvider provider, IServiceCollection services)
     {
         var unkeyed = services.Where(service => !service.IsKeyedService).ToList();

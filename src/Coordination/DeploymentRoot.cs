@@ -5,7 +5,9 @@ using Microsoft.Extensions.Options;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The composition root of one deployment: creates the features on top of its <see cref="IBackend"/>.</summary>
+/// <summary>
+/// The composition root of one deployment: creates the features on top of its <see cref="IBackend"/>.
+/// </summary>
 /// <remarks>
 /// Each part receives the other parts as constructor arguments, so it cannot get a part of another deployment. The
 /// service key is the connection name.
@@ -44,13 +46,26 @@ internal sealed class DeploymentRoot
         Clock = application.GetRequiredService<TimeProvider>();
 
         Store = new RedisStore(
-            backend.Storage, leases, types.Records, types.Events, types.Channels, Clock, Logger<RedisStore>());
+            backend.Storage,
+            leases,
+            types.Records,
+            types.Events,
+            types.Channels,
+            Clock,
+            Logger<RedisStore>());
         Publisher = new EventPublisher(Store);
         ConsumerGroups = backend.CreateConsumerGroups(types.Events, Store);
         DeadLetters = backend.CreateDeadLetters(types.Events, Store);
 
         var jobs = application.GetKeyedServices<JobDefinition>(name);
-        JobStore = new JobStore(Store, backend.Storage, Store, types.Records, backend.JobClock, jobs, Logger<JobStore>());
+        JobStore = new JobStore(
+            Store,
+            backend.Storage,
+            Store,
+            types.Records,
+            backend.JobClock,
+            jobs,
+            Logger<JobStore>());
         JobAlarms = new JobAlarms(Clock, Logger<JobAlarms>());
         JobRunner = new JobRunner(JobStore, leases, JobAlarms, _scopes, Clock, Logger<JobRunner>());
         JobService = new JobService(jobs.Select(CreateScheduler), Clock);

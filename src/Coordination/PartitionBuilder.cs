@@ -1,6 +1,8 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Declares the types that live in the same partitions, so that one transaction can change them together.</summary>
+/// <summary>
+/// Declares the types that live in the same partitions, so that one transaction can change them together.
+/// </summary>
 public sealed class PartitionBuilder
 {
     private readonly RedisCoordinationBuilder _redis;
@@ -49,7 +51,8 @@ public sealed class PartitionBuilder
     {
         if (earlier is not null && earlier != Partitions)
         {
-            throw new InvalidOperationException($"{type} was added to both {earlier} and {Partitions}. Remove one of the calls.");
+            throw new InvalidOperationException(
+                $"{type} was added to both {earlier} and {Partitions}. Remove one of the calls.");
         }
     }
 }

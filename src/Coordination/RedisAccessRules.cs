@@ -1,20 +1,25 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>Builds the ACL rules for a Redis user. A service names only its own records, streams, locks and channels.</summary>
+/// <summary>
+/// Builds the ACL rules for a Redis user. A service names only its own records, streams, locks and channels.
+/// </summary>
 /// <remarks>
-/// The rules always allow connecting, following a failover, waiting for replicas, and reporting to the page for operators. They need
-/// Redis 7.0 or newer. Each feature gets a selector, so its commands apply only to its own keys. Immutable: each method returns a new
-/// instance, and throws an <see cref="ArgumentException"/> if a name is empty or contains a space or a parenthesis.
+/// The rules always allow connecting, following a failover, waiting for replicas, and reporting to the page for
+/// operators. They need Redis 7.0 or newer. Each feature gets a selector, so its commands apply only to its own keys.
+/// Immutable: each method returns a new instance, and throws an <see cref="ArgumentException"/> if a name is empty or
+/// contains a space or a parenthesis.
 /// </remarks>
 public sealed class RedisAccessRules
 {
     private const string Strings = "+type +exists +get +mget +getrange +set +del +pttl +pexpire";
     private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
     private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
-    private const string MarkHashes = "+type +hget +hset +pexpire +persist +zadd +zrem +zrange +zrank +zscore +zcard +zcount";
+    private const string MarkHashes
+        = "+type +hget +hset +pexpire +persist +zadd +zrem +zrange +zrank +zscore +zcard +zcount";
     private const string Lists = "+rpush +lpop +lpos +lindex +lrange +lrem";
     private const string Messages = "+subscribe +unsubscribe +publish";
-    private const string Streams = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
+    private const string Streams
+        = "+xadd +xdel +xtrim +xlen +xrange +xrevrange +xpending +xinfo|groups +xinfo|consumers "
         + "+xack +zlexcount";
     private const string Groups
         = "+xreadgroup +xclaim +xautoclaim +xinfo|stream +xgroup|create +xgroup|delconsumer +xgroup|destroy +unlink";
@@ -35,19 +40,25 @@ public sealed class RedisAccessRules
     private RedisAccessRules((string, string)[] grants) => _grants = grants;
 
     /// <summary>Allows reading and changing records, and their indexes.</summary>
-    /// <param name="names">The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.</param>
+    /// <param name="names">
+    /// The names of the record types, such as <c>order</c>; see <see cref="RecordBuilder{T}.Name"/>.
+    /// </param>
     public RedisAccessRules Records(params string[] names)
     {
         var rules = With($"{Strings} {SortedSets}", names, name => [$"~{name}:*", $"~index:{name}:*"]);
         return rules.Locks([.. names.Select(name => $"lock:{name}:")]);
     }
 
-    /// <summary>Allows <see cref="Records"/> that are the fold of their events. Also allow <see cref="Publishes"/> for these.</summary>
+    /// <summary>
+    /// Allows <see cref="Records"/> that are the fold of their events. Also allow <see cref="Publishes"/> for these.
+    /// </summary>
     /// <param name="names">The names of the record types.</param>
     public RedisAccessRules Histories(params string[] names)
         => Records(names).With("+type +hget +hset", names, name => [$"~{name}:history:*"]);
 
-    /// <summary>Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.</summary>
+    /// <summary>
+    /// Allows publishing and scheduling events, inspecting their groups, and managing their dead letters.
+    /// </summary>
     /// <param name="streams">The names of the streams, such as <c>events:order-placed</c>.</param>
     public RedisAccessRules Publishes(params string[] streams)
     {
@@ -57,7 +68,9 @@ public sealed class RedisAccessRules
             => [.. KeysOf(stream), $"&*stream-wake:{stream}", $"&*stream-wake:{stream}:*"];
     }
 
-    /// <summary>Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.</summary>
+    /// <summary>
+    /// Allows running a consumer group. It appends due events itself, so this includes <see cref="Publishes"/>.
+    /// </summary>
     /// <param name="group">The name of the group.</param>
     /// <param name="streams">The names of the streams.</param>
     public RedisAccessRules Handles(string group, params string[] streams)
@@ -66,25 +79,37 @@ public sealed class RedisAccessRules
             .Locks([.. streams.Select(stream => $"partition_lock:{stream}:")]);
 
     /// <summary>Allows sending and receiving channel messages.</summary>
-    /// <param name="names">The names of the channels, including the <c>channelPrefix</c> of the connection string.</param>
+    /// <param name="names">
+    /// The names of the channels, including the <c>channelPrefix</c> of the connection string.
+    /// </param>
     public RedisAccessRules Channels(params string[] names)
         => With($"{Messages} +ssubscribe +sunsubscribe +spublish", names, name => [$"&{name}", $"&{name}:*"]);
 
     /// <summary>Allows acquiring leases, shared leases and semaphores.</summary>
     /// <param name="prefixes">The beginnings of the lock names, such as <c>inventory_lock:</c>.</param>
     public RedisAccessRules Locks(params string[] prefixes)
-        => With($"{Strings} {Hashes} {SortedSets} {Lists} {Messages}", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]);
+        => With(
+            $"{Strings} {Hashes} {SortedSets} {Lists} {Messages}",
+            prefixes,
+            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&*lease-wake:*"]);
 
     /// <summary>Allows acquiring leases with Redlock. Create the user on each lock node.</summary>
     /// <inheritdoc cref="Locks" path="/param"/>
     public RedisAccessRules Redlocks(params string[] prefixes)
-        => With($"{Strings} {Messages} +script|load", prefixes, prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]);
+        => With(
+            $"{Strings} {Messages} +script|load",
+            prefixes,
+            prefix => [$"~{prefix}*", $"~{{{prefix}*", "&redlock-free:*"]);
 
     /// <summary>Allows reading who holds locks and who waits for them.</summary>
     /// <inheritdoc cref="Locks" path="/param"/>
-    public RedisAccessRules InspectsLocks(params string[] prefixes) => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
+    public RedisAccessRules InspectsLocks(params string[] prefixes)
+        => With("+get +pttl +zcard +zrange", prefixes, prefix => [$"%R~{prefix}*"]);
 
-    /// <summary>Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all keys.</summary>
+    /// <summary>
+    /// Allows <c>SCAN</c>, which the page for operators and a rewrite of records need. It reveals the names of all
+    /// keys.
+    /// </summary>
     public RedisAccessRules ListsKeys() => new([.. _grants, ("+scan", "resetkeys")]);
 
     /// <summary>Allows running recurring jobs and leader services.</summary>
@@ -132,11 +157,13 @@ public sealed class RedisAccessRules
     // A name with a hash tag is itself the key of its stream.
     private static string[] KeysOf(string stream) => [$"~{stream}", $"~{stream}:*"];
 
-    private RedisAccessRules WithMarks(string[] families) => With(MarkHashes, families, family => [$"~handled:*:{family}:*"]);
+    private RedisAccessRules WithMarks(string[] families)
+        => With(MarkHashes, families, family => [$"~handled:*:{family}:*"]);
 
     private RedisAccessRules With(string commands, string[] names, Func<string, string[]> patternsOf)
     {
         ArgumentNullException.ThrowIfNull(names);
+
         if (!Array.TrueForAll(names, IsValidName))
         {
             throw new ArgumentException(

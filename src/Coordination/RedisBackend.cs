@@ -83,7 +83,16 @@ internal sealed class RedisBackend : IBackend, IAsyncDisposable
     {
         var logger = _loggers.CreateLogger<ConsumerGroup>();
         return new ConsumerGroup(
-            Deployment, stream, routes, options, Writer, Durability, _rateLimiters, marks, _clock, logger);
+            Deployment,
+            stream,
+            routes,
+            options,
+            Writer,
+            Durability,
+            _rateLimiters,
+            marks,
+            _clock,
+            logger);
     }
 
     IConsumerGroups IBackend.CreateConsumerGroups(EventTypes events, IMarkStore marks)

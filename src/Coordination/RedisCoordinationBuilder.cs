@@ -31,7 +31,9 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
-    /// <summary>Describes a record type, which is then checked when the host starts. Types without settings need no call.</summary>
+    /// <summary>
+    /// Describes a record type, which is then checked when the host starts. Types without settings need no call.
+    /// </summary>
     public RedisCoordinationBuilder Record<T>(Action<RecordBuilder<T>> configure)
         where T : class
     {
@@ -39,11 +41,15 @@ public sealed class RedisCoordinationBuilder
         return ConfigureType(options => options.Records, typeof(T), record => configure(new RecordBuilder<T>(record)));
     }
 
-    /// <summary>Starts a list of the types that live in the same partitions. All other types are in the default partition.</summary>
+    /// <summary>
+    /// Starts a list of the types that live in the same partitions. All other types are in the default partition.
+    /// </summary>
     /// <inheritdoc cref="Partitions(string, int)"/>
     public PartitionBuilder Partition(string name, int count) => Partition(new Partitions(name, count));
 
-    /// <summary>Starts a list of the types that live in the same partitions. All other types are in the default partition.</summary>
+    /// <summary>
+    /// Starts a list of the types that live in the same partitions. All other types are in the default partition.
+    /// </summary>
     public PartitionBuilder Partition(Partitions partitions)
     {
         ArgumentNullException.ThrowIfNull(partitions);
@@ -51,8 +57,8 @@ public sealed class RedisCoordinationBuilder
     }
 
     /// <summary>
-    /// Runs <see cref="IRedisStore.RewriteAsync"/> in the background, as a leader service. If its instance stops, another one continues.
-    /// Deploy this call only after all instances know the new version.
+    /// Runs <see cref="IRedisStore.RewriteAsync"/> in the background, as a leader service. If its instance stops,
+    /// another one continues. Deploy this call only after all instances know the new version.
     /// </summary>
     /// <param name="name">The name of the leader service.</param>
     /// <exception cref="ArgumentException">The name is empty or already used by another leader service.</exception>
@@ -64,7 +70,9 @@ public sealed class RedisCoordinationBuilder
         return this;
     }
 
-    /// <summary>Configures the stream, version, order or retention of an event type. Types without settings need no call.</summary>
+    /// <summary>
+    /// Configures the stream, version, order or retention of an event type. Types without settings need no call.
+    /// </summary>
     public RedisCoordinationBuilder ConfigureEvent<T>(Action<EventOptions<T>> configure)
         where T : class
     {
@@ -81,36 +89,46 @@ public sealed class RedisCoordinationBuilder
         where T : class
         => ConfigureType(options => options.Channels, typeof(T), configure);
 
-    /// <summary>Runs a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.</summary>
+    /// <summary>
+    /// Runs a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.
+    /// </summary>
     /// <typeparam name="TEvent">The event type.</typeparam>
     /// <typeparam name="THandler">
-    /// The handler, which may be an <see cref="ITransactionalHandler{T}"/>. It may also implement <see cref="IGiveUpHandler{T}"/>.
+    /// The handler, which may be an <see cref="ITransactionalHandler{T}"/>. It may also implement
+    /// <see cref="IGiveUpHandler{T}"/>.
     /// </typeparam>
     /// <param name="group">
-    /// The name of the consumer group. Each group gets every event, and its instances share the work. A group can have one handler for each
-    /// event type; a second one makes the host's start fail.
+    /// The name of the consumer group. Each group gets every event, and its instances share the work. A group can have
+    /// one handler for each event type; a second one makes the host's start fail.
     /// </param>
     /// <param name="configure">Configures the group, for all its event types; null for the defaults.</param>
     public RedisCoordinationBuilder AddHandler<TEvent, [DynamicallyAccessedMembers(Constructors)] THandler>(
-        string group, Action<ConsumerGroupOptions>? configure = null)
+        string group,
+        Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IEventHandler<TEvent>
         => Add<THandler>(new(typeof(TEvent), group, EventRoute.To<TEvent, THandler>), group, configure);
 
-    /// <summary>Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.</summary>
+    /// <summary>
+    /// Runs a handler that takes batches of events. The handler is a scoped service, unless you have registered it.
+    /// </summary>
     /// <typeparam name="TEvent">The event type.</typeparam>
     /// <typeparam name="THandler">The handler. It may also implement <see cref="IGiveUpHandler{T}"/>.</typeparam>
     /// <inheritdoc cref="AddHandler" path="/param"/>
     public RedisCoordinationBuilder AddBatchHandler<TEvent, [DynamicallyAccessedMembers(Constructors)] THandler>(
-        string group, Action<ConsumerGroupOptions>? configure = null)
+        string group,
+        Action<ConsumerGroupOptions>? configure = null)
         where TEvent : class
         where THandler : class, IBatchHandler<TEvent>
         => Add<THandler>(new(typeof(TEvent), group, EventRoute.ToBatches<TEvent, THandler>), group, configure);
 
     /// <summary>
-    /// Subscribes a handler for the lifetime of the host. The handler is a scoped service, unless you have registered it.
+    /// Subscribes a handler for the lifetime of the host. The handler is a scoped service, unless you have registered
+    /// it.
     /// </summary>
-    /// <remarks>If Redis is unavailable, the host starts anyway. The handler receives a gap as soon as it is subscribed.</remarks>
+    /// <remarks>
+    /// If Redis is unavailable, the host starts anyway. The handler receives a gap as soon as it is subscribed.
+    /// </remarks>
     /// <typeparam name="TMessage">The message type.</typeparam>
     /// <typeparam name="THandler">The handler.</typeparam>
     public RedisCoordinationBuilder AddChannelHandler<TMessage, [DynamicallyAccessedMembers(Constructors)] THandler>()
@@ -124,25 +142,28 @@ public sealed class RedisCoordinationBuilder
     }
 
     /// <summary>
-    /// Runs a background service on exactly one instance of your application: the one that holds a lease. When that instance stops or loses
-    /// the lease, another instance creates and starts the service. The service's constructor can take an <see cref="ILease"/>, whose
-    /// fencing token the service can pass to a database.
+    /// Runs a background service on exactly one instance of your application: the one that holds a lease. When that
+    /// instance stops or loses the lease, another instance creates and starts the service. The service's constructor
+    /// can take an <see cref="ILease"/>, whose fencing token the service can pass to a database.
     /// </summary>
     /// <remarks>
-    /// If <c>ExecuteAsync</c> throws an exception, the service is started again after one second, possibly on another instance. If the
-    /// method returns, the service is not started again until the instance stops.
+    /// If <c>ExecuteAsync</c> throws an exception, the service is started again after one second, possibly on another
+    /// instance. If the method returns, the service is not started again until the instance stops.
     /// </remarks>
     /// <typeparam name="TService">The service. Each start creates a new object in its own scope.</typeparam>
-    /// <param name="name">The name of the service, which must be the same on all instances. The lease is named <c>leader:NAME</c>.</param>
+    /// <param name="name">
+    /// The name of the service, which must be the same on all instances. The lease is named <c>leader:NAME</c>.
+    /// </param>
     /// <param name="configure">
-    /// Configures the lease; null for the defaults. After a crash, another instance takes over when <see cref="LeaseOptions.Ttl"/> has
-    /// expired.
+    /// Configures the lease; null for the defaults. After a crash, another instance takes over when
+    /// <see cref="LeaseOptions.Ttl"/> has expired.
     /// </param>
     /// <exception cref="ArgumentException">
     /// The name is empty or already used by another leader service, or an option is out of range.
     /// </exception>
     public RedisCoordinationBuilder AddLeaderService<[DynamicallyAccessedMembers(Constructors)] TService>(
-        string name, Action<LeaseOptions>? configure = null)
+        string name,
+        Action<LeaseOptions>? configure = null)
         where TService : BackgroundService
     {
         AddLeader(name, configure, scope => scope.GetRequiredService<TService>());
@@ -151,29 +172,39 @@ public sealed class RedisCoordinationBuilder
     }
 
     /// <summary>
-    /// Runs a job on the schedule of a cron expression. Each occurrence runs on one instance of your application, and never while an
-    /// earlier one is still running.
+    /// Runs a job on the schedule of a cron expression. Each occurrence runs on one instance of your application, and
+    /// never while an earlier one is still running.
     /// </summary>
     /// <typeparam name="TJob">The job. Each run creates a new object in its own scope.</typeparam>
     /// <param name="name">
-    /// The name of the job, without colons and braces. It must be the same on all instances, and unique among all services.
+    /// The name of the job, without colons and braces. It must be the same on all instances, and unique among all
+    /// services.
     /// </param>
     /// <param name="cron">
-    /// A cron expression with five fields, or with six fields if it starts with the seconds. See https://github.com/HangfireIO/Cronos. Pass
-    /// null if the job runs only with the arguments and schedules of <see cref="IRecurringJobs.SetAsync"/>.
+    /// A cron expression with five fields, or with six fields if it starts with the seconds. See
+    /// https://github.com/HangfireIO/Cronos. Pass null if the job runs only with the arguments and schedules of
+    /// <see cref="IRecurringJobs.SetAsync"/>.
     /// </param>
     /// <param name="configure">Configures the job, for example its time zone; null for the defaults.</param>
-    /// <exception cref="ArgumentException">The name is invalid or already used by another job, or an option is out of range.</exception>
+    /// <exception cref="ArgumentException">
+    /// The name is invalid or already used by another job, or an option is out of range.
+    /// </exception>
     /// <exception cref="FormatException">The cron expression is invalid.</exception>
     public RedisCoordinationBuilder AddRecurringJob<[DynamicallyAccessedMembers(Constructors)] TJob>(
-        string name, string? cron, Action<RecurringJobOptions>? configure = null)
+        string name,
+        string? cron,
+        Action<RecurringJobOptions>? configure = null)
         where TJob : class, IRecurringJob
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
         if (name.Length > 100 || name.AsSpan().ContainsAny(":{}"))
         {
-            throw new ArgumentException($"The job name '{name}' must have at most 100 characters, and no colon or brace.", nameof(name));
+            throw new ArgumentException(
+                $"The job name '{name}' must have at most 100 characters, and no colon or brace.",
+                nameof(name));
         }
+
         var options = new RecurringJobOptions();
         configure?.Invoke(options);
         options.Validate();
@@ -190,7 +221,9 @@ public sealed class RedisCoordinationBuilder
     }
 
     private RedisCoordinationBuilder Add<[DynamicallyAccessedMembers(Constructors)] THandler>(
-        HandlerRegistration handler, string group, Action<ConsumerGroupOptions>? configure)
+        HandlerRegistration handler,
+        string group,
+        Action<ConsumerGroupOptions>? configure)
         where THandler : class
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
@@ -199,10 +232,14 @@ public sealed class RedisCoordinationBuilder
         {
             Services.Configure(group, configure);
         }
+
         return Configure(options => options.Handlers.Add(handler));
     }
 
-    private void AddLeader(string name, Action<LeaseOptions>? configure, Func<IServiceProvider, BackgroundService> create)
+    private void AddLeader(
+        string name,
+        Action<LeaseOptions>? configure,
+        Func<IServiceProvider, BackgroundService> create)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
 
@@ -213,7 +250,8 @@ public sealed class RedisCoordinationBuilder
         var leaseName = $"leader:{name}";
         LeaseKeys.Validate(leaseName);
         Reserve(leaseName);
-        Services.AddSingleton<IHostedService>(provider => RootOf(provider).CreateLeaderService(leaseName, options, create));
+        Services.AddSingleton<IHostedService>(
+            provider => RootOf(provider).CreateLeaderService(leaseName, options, create));
     }
 
     private DeploymentRoot RootOf(IServiceProvider provider) => provider.Deployment(ConnectionName);
@@ -236,7 +274,9 @@ public sealed class RedisCoordinationBuilder
     }
 
     private RedisCoordinationBuilder ConfigureType<TOptions>(
-        Func<RedisCoordinationOptions, Dictionary<Type, TOptions>> all, Type type, Action<TOptions> configure)
+        Func<RedisCoordinationOptions, Dictionary<Type, TOptions>> all,
+        Type type,
+        Action<TOptions> configure)
         where TOptions : new()
     {
         ArgumentNullException.ThrowIfNull(configure);

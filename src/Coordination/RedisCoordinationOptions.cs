@@ -6,23 +6,28 @@ using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The options of one Redis deployment. In a host, the configuration section <c>Redis</c> overrides them.</summary>
+/// <summary>
+/// The options of one Redis deployment. In a host, the configuration section <c>Redis</c> overrides them.
+/// </summary>
 public sealed class RedisCoordinationOptions
 {
     /// <summary>
     /// Gets or sets the default durability of transactions, scripts and handlers. The default is null, which means
-    /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels or this process has seen a replica, and otherwise
-    /// <see cref="Coordination.Durability.Memory"/>.
+    /// <see cref="Coordination.Durability.Replica"/> if there are Sentinels or this process has seen a replica, and
+    /// otherwise <see cref="Coordination.Durability.Memory"/>.
     /// </summary>
-    /// <remarks>Without Sentinels, set it in production. A process that starts while all replicas are down cannot know of them.</remarks>
+    /// <remarks>
+    /// Without Sentinels, set it in production. A process that starts while all replicas are down cannot know of them.
+    /// </remarks>
     public Durability? Durability { get; set; }
 
     /// <summary>Gets or sets the default for <see cref="EventOptions.RetentionPeriod"/>, which is 7 days.</summary>
     public TimeSpan StreamRetentionPeriod { get; set; } = TimeSpan.FromDays(7);
 
     /// <summary>
-    /// Gets the JSON options of records, events and channel messages. By default, names are in camel case, fields are included, and enums
-    /// are written as names. For source-generated JSON, add your context to <see cref="JsonSerializerOptions.TypeInfoResolverChain"/>.
+    /// Gets the JSON options of records, events and channel messages. By default, names are in camel case, fields are
+    /// included, and enums are written as names. For source-generated JSON, add your context to
+    /// <see cref="JsonSerializerOptions.TypeInfoResolverChain"/>.
     /// </summary>
     public JsonSerializerOptions SerializerOptions { get; } = new(JsonSerializerDefaults.Web)
     {
@@ -41,7 +46,10 @@ public sealed class RedisCoordinationOptions
     internal List<HandlerRegistration> Handlers { get; } = [];
 
     /// <summary>Checks the options, and completes the JSON options.</summary>
-    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "A trimmed application has reflection switched off.")]
+    [UnconditionalSuppressMessage(
+        "Trimming",
+        "IL2026",
+        Justification = "A trimmed application has reflection switched off.")]
     internal void Complete()
     {
         OptionRange.CheckDefined(Durability);
@@ -60,10 +68,14 @@ public sealed class RedisCoordinationOptions
         {
             SerializerOptions.TypeInfoResolverChain.Add(JobJson.Default);
         }
+
         SerializerOptions.MakeReadOnly();
     }
 
-    /// <summary>Writes enums as names, unless they have a converter of their own. Numbers would change when a member is inserted.</summary>
+    /// <summary>
+    /// Writes enums as names, unless they have a converter of their own. Numbers would change when a member is
+    /// inserted.
+    /// </summary>
     private sealed class EnumNames : JsonConverterFactory
     {
         public override bool CanConvert(Type typeToConvert)

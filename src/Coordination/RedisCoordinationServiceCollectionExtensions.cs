@@ -8,32 +8,33 @@ namespace AspireRedis.Coordination;
 public static class RedisCoordinationServiceCollectionExtensions
 {
     /// <summary>
-    /// Adds the services for a Redis deployment. They share a connection, which is opened in the background. The host can therefore start
-    /// while Redis is unavailable.
+    /// Adds the services for a Redis deployment. They share a connection, which is opened in the background. The host
+    /// can therefore start while Redis is unavailable.
     /// </summary>
     /// <remarks>
     /// <para>
     /// Application code injects <see cref="IRedisStore"/>, <see cref="IEventPublisher"/>, <see cref="IChannels"/> and
-    /// <see cref="ILeaseProvider"/>. In a web host, call <c>AddRedisCoordination</c> of the package AspireRedis.AspNetCore instead. It also
-    /// adds health checks, telemetry and settings from the configuration.
+    /// <see cref="ILeaseProvider"/>. In a web host, call <c>AddRedisCoordination</c> of the package
+    /// AspireRedis.AspNetCore instead. It also adds health checks, telemetry and settings from the configuration.
     /// </para>
     /// <para>
-    /// Call this method once for each deployment. You can inject the services of the first deployment without a key. For any other
-    /// deployment, use the connection name as the key: <c>[FromKeyedServices("other")] ILeaseProvider leases</c>.
+    /// Call this method once for each deployment. You can inject the services of the first deployment without a key.
+    /// For any other deployment, use the connection name as the key:
+    /// <c>[FromKeyedServices("other")] ILeaseProvider leases</c>.
     /// </para>
     /// <para>
-    /// To use a <see cref="RedisDeployment"/> that you create yourself, register it as a singleton before you call this method. The
-    /// services also work without a host, but then no handlers or jobs run.
+    /// To use a <see cref="RedisDeployment"/> that you create yourself, register it as a singleton before you call this
+    /// method. The services also work without a host, but then no handlers or jobs run.
     /// </para>
     /// </remarks>
     /// <param name="services">The service collection.</param>
     /// <param name="connectionName">
-    /// The name of the connection string in <c>ConnectionStrings</c>. See <see cref="RedisConnectionString"/> for the format. If the user
-    /// or the password changes in the configuration, new connections use the new values.
+    /// The name of the connection string in <c>ConnectionStrings</c>. See <see cref="RedisConnectionString"/> for the
+    /// format. If the user or the password changes in the configuration, new connections use the new values.
     /// </param>
     /// <param name="configureOptions">
-    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
-    /// servers, the options start as a copy of that client's options.
+    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client
+    /// connects to the same servers, the options start as a copy of that client's options.
     /// </param>
     public static RedisCoordinationBuilder AddRedisCoordinationCore(
         this IServiceCollection services,

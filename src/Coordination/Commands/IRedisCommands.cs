@@ -2,10 +2,12 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Runs your own Lua scripts and Redis commands on the current primary. Most applications need only transactions.</summary>
+/// <summary>
+/// Runs your own Lua scripts and Redis commands on the current primary. Most applications need only transactions.
+/// </summary>
 /// <remarks>
-/// If a failover prevents a call, the library retries it for up to 5 seconds. After a lost reply, it retries only if the script or command
-/// is repeatable. Safe for concurrent use.
+/// If a failover prevents a call, the library retries it for up to 5 seconds. After a lost reply, it retries only if
+/// the script or command is repeatable. Safe for concurrent use.
 /// </remarks>
 public interface IRedisCommands
 {
@@ -19,22 +21,39 @@ public interface IRedisCommands
     /// <param name="arguments">The arguments.</param>
     /// <param name="options">The locks and the durability; null for the defaults.</param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. A script that was already sent may still run, but never while another caller holds
-    /// one of its locks.
+    /// The token to monitor for cancellation requests. A script that was already sent may still run, but never while
+    /// another caller holds one of its locks.
     /// </param>
-    /// <exception cref="ArgumentException">The keys are in different slots of a cluster, or an option is invalid.</exception>
-    /// <exception cref="RedisServerException">The script failed. Anything that it wrote before the error remains.</exception>
-    /// <exception cref="LeaseNotAcquiredException">A lock did not become free in time. The script did not run.</exception>
-    /// <exception cref="LeaseLostException">One of <see cref="ScriptOptions.Leases"/> was lost. The script did not run.</exception>
+    /// <exception cref="ArgumentException">
+    /// The keys are in different slots of a cluster, or an option is invalid.
+    /// </exception>
+    /// <exception cref="RedisServerException">
+    /// The script failed. Anything that it wrote before the error remains.
+    /// </exception>
+    /// <exception cref="LeaseNotAcquiredException">
+    /// A lock did not become free in time. The script did not run.
+    /// </exception>
+    /// <exception cref="LeaseLostException">
+    /// One of <see cref="ScriptOptions.Leases"/> was lost. The script did not run.
+    /// </exception>
     /// <exception cref="RedisUnavailableException">No primary accepted the script in time. It did not run.</exception>
     /// <exception cref="RegionNotActiveException">This region is a standby. The script did not run.</exception>
-    /// <exception cref="DurabilityNotSupportedException">The servers do not support the durability. The script did not run.</exception>
+    /// <exception cref="DurabilityNotSupportedException">
+    /// The servers do not support the durability. The script did not run.
+    /// </exception>
     /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The script may have run.</exception>
     /// <exception cref="NotDurableException">The script ran, but too few replicas acknowledged it in time.</exception>
     Task<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, ScriptOptions? options = null,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        ScriptOptions? options = null,
         CancellationToken cancellationToken = default);
 
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
-    Task<T> RunAsync<T>(RedisKey key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default);
+    Task<T> RunAsync<T>(
+        RedisKey key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default);
 }

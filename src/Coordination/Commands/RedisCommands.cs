@@ -5,7 +5,11 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Runs an application's scripts between <c>before-script.lua</c> and <c>after-script.lua</c>.</summary>
-internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter writer, DefaultDurability defaults, ILeaseProvider locks)
+internal sealed class RedisCommands(
+    RedisDeployment deployment,
+    DurableWriter writer,
+    DefaultDurability defaults,
+    ILeaseProvider locks)
     : IRedisCommands
 {
     private const string LeasedErrorCode = "ASPIREREDIS_LEASED";
@@ -17,7 +21,10 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
     private static readonly ConditionalWeakTable<RedisScript, RedisScript> s_wrapped = [];
 
     public async Task<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, ScriptOptions? options = null,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        ScriptOptions? options = null,
         CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(script);
@@ -85,7 +92,10 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
     }
 
     public Task<T> RunAsync<T>(
-        RedisKey key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
+        RedisKey key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
         => deployment.RunAsync(key, command, repeatable, cancellationToken);
 
     // Replicas receive writes in order. Once they have acknowledged the script's write, they also have the leases.
@@ -96,7 +106,9 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
             OnlyFencedWrites = true,
         };
 
-    /// <summary>Returns the zero-based index of the lease that kept a script from running; null for any other failure.</summary>
+    /// <summary>
+    /// Returns the zero-based index of the lease that kept a script from running; null for any other failure.
+    /// </summary>
     private static int? RefusedLeaseOf(Exception failure)
     {
         var refusal = failure is RedisOutcomeUnknownException ? failure.InnerException : failure;
@@ -145,6 +157,7 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
             LeaseKeys.Validate(name);
             yield return LeaseKeys.Of(name, options.LockOptions);
         }
+
         foreach (var lease in options.Leases)
         {
             var queued = LeaseQueue.QueuedLease.Of(lease, deployment);
@@ -160,12 +173,20 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
         }
     }
 
-    /// <summary>Sends the script once. A null in <paramref name="leases"/> stands for a lock that only has to be free.</summary>
+    /// <summary>
+    /// Sends the script once. A null in <paramref name="leases"/> stands for a lock that only has to be free.
+    /// </summary>
     private async Task<RedisResult> SendAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, ILease?[] leases, Durability durability,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        ILease?[] leases,
+        Durability durability,
         CancellationToken cancellationToken)
     {
-        var queued = Array.ConvertAll(leases, lease => lease is null ? null : LeaseQueue.QueuedLease.Of(lease, deployment));
+        var queued = Array.ConvertAll(
+            leases,
+            lease => lease is null ? null : LeaseQueue.QueuedLease.Of(lease, deployment));
         var holders = Array.ConvertAll(queued, BeginWrite);
         RedisValue[] allArguments = [.. arguments, .. holders, holders.Length, durability != Durability.Memory];
 
@@ -181,6 +202,7 @@ internal sealed class RedisCommands(RedisDeployment deployment, DurableWriter wr
                 lease?.EndWrite();
             }
         }
+
         return result;
     }
 }

@@ -4,25 +4,26 @@ namespace AspireRedis.Coordination;
 public sealed class ScriptOptions
 {
     /// <summary>
-    /// Gets or sets the names of locks. The script runs only while no other caller holds one of them. If they are free, this needs no
-    /// additional round trip. The default is an empty list.
+    /// Gets or sets the names of locks. The script runs only while no other caller holds one of them. If they are free,
+    /// this needs no additional round trip. The default is an empty list.
     /// </summary>
     public IReadOnlyList<string> Locks { get; set; } = [];
 
     /// <summary>
-    /// Gets or sets the options with which the call waits for <see cref="Locks"/>. The default is null, which waits for up to 10 s.
+    /// Gets or sets the options with which the call waits for <see cref="Locks"/>. The default is null, which waits for
+    /// up to 10 s.
     /// </summary>
     public LeaseOptions? LockOptions { get; set; }
 
     /// <summary>
-    /// Gets or sets exclusive leases that the caller holds on the same deployment. If one of them is lost, the script does not run. The
-    /// default is an empty list.
+    /// Gets or sets exclusive leases that the caller holds on the same deployment. If one of them is lost, the script
+    /// does not run. The default is an empty list.
     /// </summary>
     public IReadOnlyList<ILease> Leases { get; set; } = [];
 
     /// <summary>
-    /// Gets or sets the servers that must have the script's writes, and everything that it has read, before the call returns. The default
-    /// is null, which uses the default durability of the deployment.
+    /// Gets or sets the servers that must have the script's writes, and everything that it has read, before the call
+    /// returns. The default is null, which uses the default durability of the deployment.
     /// </summary>
     public Durability? Durability { get; set; }
 }

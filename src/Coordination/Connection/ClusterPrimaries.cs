@@ -26,16 +26,21 @@ internal sealed class ClusterPrimaries
     /// <summary>Gets the primaries of all shards that serve slots.</summary>
     public IReadOnlyList<RedisPrimary> All => [.. Cluster.Shards.Select(PrimaryOf)];
 
-    /// <summary>Gets the primary of an arbitrary shard. While no shard is known, its commands fail and are retried.</summary>
+    /// <summary>
+    /// Gets the primary of an arbitrary shard. While no shard is known, its commands fail and are retried.
+    /// </summary>
     public RedisPrimary Any => Cluster.Shards is [var first, ..] ? PrimaryOf(first) : _unknownShard;
 
     /// <summary>
-    /// Returns the primary that serves a key. While the shard is unknown, commands on the returned primary fail and are retried.
+    /// Returns the primary that serves a key. While the shard is unknown, commands on the returned primary fail and are
+    /// retried.
     /// </summary>
     public RedisPrimary PrimaryOf(RedisKey key) => PrimaryOfSlot(KeySlot.Of(key));
 
     /// <summary>Returns the primary that serves all keys of a script.</summary>
-    /// <exception cref="ArgumentException">The keys are in different slots, so no node would accept the script.</exception>
+    /// <exception cref="ArgumentException">
+    /// The keys are in different slots, so no node would accept the script.
+    /// </exception>
     public RedisPrimary PrimaryOf(RedisKey[] keys)
     {
         var slot = KeySlot.Of(keys[0]);
@@ -49,6 +54,7 @@ internal sealed class ClusterPrimaries
                     nameof(keys));
             }
         }
+
         return PrimaryOfSlot(slot);
     }
 
@@ -77,7 +83,12 @@ internal sealed class ClusterPrimaries
             {
                 return known;
             }
-            var primary = new RedisPrimary(() => shard.Connection, () => shard.Options, owner: PrimaryOf, index: shard.Index)
+
+            var primary = new RedisPrimary(
+                () => shard.Connection,
+                () => shard.Options,
+                owner: PrimaryOf,
+                index: shard.Index)
             {
                 Clock = Cluster.Clock,
             };

@@ -4,8 +4,8 @@ using StackExchange.Redis.Profiling;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Records the commands that a callback sends, so that its span can list them. A connection can have only one profiler, so this one
-/// replaces any profiler that the application has registered.
+/// Records the commands that a callback sends, so that its span can list them. A connection can have only one profiler,
+/// so this one replaces any profiler that the application has registered.
 /// </summary>
 internal static class CommandProfile
 {
@@ -23,7 +23,9 @@ internal static class CommandProfile
         {
             // The connection has not been established yet. The command reports this error itself.
         }
-        // Set this last. The call above may create the connection, which would capture the session and keep it in memory.
+
+        // Set this last. The call above may create the connection, which would capture the session and keep it in
+        // memory.
         s_current.Value = session;
         return session;
     }

@@ -4,10 +4,12 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// A connection to one node that is not shared, so that its commands may block. Failed commands are never retried; open a new connection
-/// instead.
+/// A connection to one node that is not shared, so that its commands may block. Failed commands are never retried; open
+/// a new connection instead.
 /// </summary>
-/// <remarks>Commands may be sent concurrently, but they wait for any blocking command that was sent before them.</remarks>
+/// <remarks>
+/// Commands may be sent concurrently, but they wait for any blocking command that was sent before them.
+/// </remarks>
 internal sealed class DedicatedConnection : IAsyncDisposable
 {
     private readonly ConnectionMultiplexer _multiplexer;
@@ -23,13 +25,17 @@ internal sealed class DedicatedConnection : IAsyncDisposable
     public EndPoint Node { get; }
 
     /// <summary>
-    /// Gets a value indicating whether the connection is still open. It never reconnects, so all replies come from the same server process.
+    /// Gets a value indicating whether the connection is still open. It never reconnects, so all replies come from the
+    /// same server process.
     /// </summary>
     public bool IsConnected => _multiplexer.IsConnected;
 
     /// <summary>Gets the database that sends commands through this connection.</summary>
     public IDatabase Database { get; }
 
-    /// <summary>Closes the connection immediately. Commands that are waiting for a reply fail, but may have been applied.</summary>
-    public async ValueTask DisposeAsync() => await _multiplexer.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
+    /// <summary>
+    /// Closes the connection immediately. Commands that are waiting for a reply fail, but may have been applied.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+        => await _multiplexer.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
 }

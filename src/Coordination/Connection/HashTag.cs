@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Reads and adds hash tags. A Redis Cluster stores keys with the same hash tag, such as <c>{orders:3}</c>, in the same slot, so one script
-/// can use them all. The library identifies a partition by its hash tag.
+/// Reads and adds hash tags. A Redis Cluster stores keys with the same hash tag, such as <c>{orders:3}</c>, in the same
+/// slot, so one script can use them all. The library identifies a partition by its hash tag.
 /// </summary>
 internal static class HashTag
 {
@@ -19,7 +19,9 @@ internal static class HashTag
         return open >= 0 && key.IndexOf('}', open) > open + 1 ? open : -1;
     }
 
-    /// <summary>Returns the hash tag of a key, with its braces. For a key without one, returns a hash tag for the same slot.</summary>
+    /// <summary>
+    /// Returns the hash tag of a key, with its braces. For a key without one, returns a hash tag for the same slot.
+    /// </summary>
     public static string Of(string key)
     {
         var open = IndexIn(key);

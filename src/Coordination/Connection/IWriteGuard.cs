@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Restricts when a <see cref="RedisDeployment"/> accepts writes. For example, <c>RegionMonitor</c> in the package AspireRedis.Regions
-/// allows writes only in the active region. Other assemblies cannot implement this interface.
+/// Restricts when a <see cref="RedisDeployment"/> accepts writes. For example, <c>RegionMonitor</c> in the package
+/// AspireRedis.Regions allows writes only in the active region. Other assemblies cannot implement this interface.
 /// </summary>
 public interface IWriteGuardProvider
 {
@@ -13,15 +13,15 @@ public interface IWriteGuardProvider
 }
 
 /// <summary>
-/// Allows writes only while this region is active. The server checks this in each script. The client also checks it before it sends a write
-/// and after it receives the reply. Implementations are safe for concurrent use.
+/// Allows writes only while this region is active. The server checks this in each script. The client also checks it
+/// before it sends a write and after it receives the reply. Implementations are safe for concurrent use.
 /// </summary>
 /// <remarks>A deployment without regions has no guard, so its writes have no overhead.</remarks>
 internal interface IWriteGuard
 {
     /// <summary>
-    /// Occurs when the region becomes active or stops being active. If the region is active, the second argument is its primary, or null if
-    /// the primary is unknown. Handlers must not block.
+    /// Occurs when the region becomes active or stops being active. If the region is active, the second argument is its
+    /// primary, or null if the primary is unknown. Handlers must not block.
     /// </summary>
     event Action<bool, EndPoint?> Switched;
 
@@ -29,8 +29,8 @@ internal interface IWriteGuard
     string Region { get; }
 
     /// <summary>
-    /// Gets the tag that marks lease owners whose writes all have a fencing token. The tag identifies the region. When another region
-    /// becomes active, it takes over the leases of these owners immediately.
+    /// Gets the tag that marks lease owners whose writes all have a fencing token. The tag identifies the region. When
+    /// another region becomes active, it takes over the leases of these owners immediately.
     /// </summary>
     string OwnerTag { get; }
 
@@ -46,18 +46,22 @@ internal interface IWriteGuard
     ValueTask<long> EnterAsync(CancellationToken cancellationToken);
 
     /// <summary>
-    /// Checks after a write that the region was still active. Completes immediately if this is known; otherwise, asks the servers.
+    /// Checks after a write that the region was still active. Completes immediately if this is known; otherwise, asks
+    /// the servers.
     /// </summary>
     /// <exception cref="RedisOutcomeUnknownException">
     /// The region may have stopped being active before the write. In that case, the write may be lost.
     /// </exception>
     ValueTask ConfirmAsync(long epoch, CancellationToken cancellationToken);
 
-    /// <summary>Converts the error with which a server rejects writes in a standby region; returns null for any other exception.</summary>
+    /// <summary>
+    /// Converts the error with which a server rejects writes in a standby region; returns null for any other exception.
+    /// </summary>
     RegionNotActiveException? Translate(Exception exception);
 
     /// <summary>
-    /// Returns true if the server refused to grant a lease because another region is about to become active. The caller should then retry.
+    /// Returns true if the server refused to grant a lease because another region is about to become active. The caller
+    /// should then retry.
     /// </summary>
     bool IsHandingOver(RedisServerException exception);
 
@@ -65,13 +69,15 @@ internal interface IWriteGuard
     Task WaitUntilActiveAsync(CancellationToken cancellationToken);
 
     /// <summary>
-    /// Creates an object that waits until the standby region has received the writes to a primary. Returns null if there is no other
-    /// region.
+    /// Creates an object that waits until the standby region has received the writes to a primary. Returns null if
+    /// there is no other region.
     /// </summary>
     IStandbyAcknowledger? CreateAcknowledger(RedisPrimary primary, TimeSpan timeout);
 }
 
-/// <summary>Waits until the standby region has received the writes to a primary. Implementations are safe for concurrent use.</summary>
+/// <summary>
+/// Waits until the standby region has received the writes to a primary. Implementations are safe for concurrent use.
+/// </summary>
 internal interface IStandbyAcknowledger : IAsyncDisposable
 {
     /// <summary>Checks before a write that a server in the standby region is replicating from the primary.</summary>
@@ -80,8 +86,12 @@ internal interface IStandbyAcknowledger : IAsyncDisposable
     /// </exception>
     Task EnsureAttachedAsync(CancellationToken cancellationToken);
 
-    /// <summary>Waits after a write until a server in the standby region has received everything written so far.</summary>
+    /// <summary>
+    /// Waits after a write until a server in the standby region has received everything written so far.
+    /// </summary>
     /// <returns>true if a server has received it; false if the timeout expired first.</returns>
-    /// <exception cref="RedisOutcomeUnknownException">The connection to the primary was lost during the wait.</exception>
+    /// <exception cref="RedisOutcomeUnknownException">
+    /// The connection to the primary was lost during the wait.
+    /// </exception>
     Task<bool> WaitAsync(CancellationToken cancellationToken);
 }

@@ -8,7 +8,9 @@ namespace AspireRedis.Coordination;
 /// <param name="Next">The cursor for the next page; null on the last page.</param>
 public sealed record Page<T>(IReadOnlyList<T> Items, string? Next)
 {
-    /// <summary>Gets the ids of the records that belong on this page, but that this code cannot read. The log has the reasons.</summary>
+    /// <summary>
+    /// Gets the ids of the records that belong on this page, but that this code cannot read. The log has the reasons.
+    /// </summary>
     [JsonIgnore]
     public IReadOnlyList<string> UnreadableIds { get; init; } = [];
 }

@@ -10,9 +10,9 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Parses connection strings, including options that StackExchange.Redis does not support.</summary>
 /// <remarks>
-/// The additional options are <c>topology=cluster</c> and <c>failover=forced</c> for a Redis Cluster, and <c>sslCaFile</c>,
-/// <c>sslCertificateFile</c> and <c>sslKeyFile</c> for TLS. A server can also be a URL: <c>redis://user:password@host:port/database</c>, or
-/// <c>rediss://</c> for TLS.
+/// The additional options are <c>topology=cluster</c> and <c>failover=forced</c> for a Redis Cluster, and
+/// <c>sslCaFile</c>, <c>sslCertificateFile</c> and <c>sslKeyFile</c> for TLS. A server can also be a URL:
+/// <c>redis://user:password@host:port/database</c>, or <c>rediss://</c> for TLS.
 /// </remarks>
 public static class RedisConnectionString
 {
@@ -28,12 +28,14 @@ public static class RedisConnectionString
     private const string MapVariable = "NAME_ENDPOINTMAP";
 
     /// <summary>
-    /// Converts a connection string to StackExchange.Redis options. The options do not include <c>topology</c> and <c>failover</c>.
+    /// Converts a connection string to StackExchange.Redis options. The options do not include <c>topology</c> and
+    /// <c>failover</c>.
     /// </summary>
     /// <remarks>
-    /// <c>sslCaFile=PATH</c> enables TLS. The PEM file contains the certificate authorities that the client trusts. A server's certificate
-    /// must be valid for the server's address, or for the value of <c>sslHost</c>. Use <c>sslCertificateFile</c> and <c>sslKeyFile</c> if
-    /// the servers require a client certificate. The files are read for each new connection, so you can replace them at any time.
+    /// <c>sslCaFile=PATH</c> enables TLS. The PEM file contains the certificate authorities that the client trusts. A
+    /// server's certificate must be valid for the server's address, or for the value of <c>sslHost</c>. Use
+    /// <c>sslCertificateFile</c> and <c>sslKeyFile</c> if the servers require a client certificate. The files are read
+    /// for each new connection, so you can replace them at any time.
     /// </remarks>
     /// <param name="connectionString">The connection string.</param>
     /// <exception cref="ArgumentException">
@@ -45,13 +47,16 @@ public static class RedisConnectionString
         var tls = TakeTls(others, out var rest);
         var url = TakeUrls(rest, out rest);
         var options = ConfigurationOptions.Parse(rest);
+
         // Without this check, the client would try to resolve the name until a command times out.
         var hostNames = options.EndPoints.OfType<DnsEndPoint>();
         if (hostNames.Any(name => Uri.CheckHostName(name.Host) == UriHostNameType.Unknown))
         {
             throw new ArgumentException(
-                "The connection string has an invalid host name. Use 'host:port', or 'redis://user:password@host:port'.");
+                "The connection string has an invalid host name. Use 'host:port', "
+                + "or 'redis://user:password@host:port'.");
         }
+
         if (url is not null)
         {
             options.User = url.User ?? options.User;
@@ -62,19 +67,20 @@ public static class RedisConnectionString
                 options.Ssl = true;
             }
         }
+
         tls?.Invoke(options);
         return options;
     }
 
     /// <summary>
-    /// Finds a connection string by name: <c>ConnectionStrings:my-redis</c>, or <c>ConnectionStrings:my_redis</c>, because many shells and
-    /// platforms do not allow hyphens in variable names.
+    /// Finds a connection string by name: <c>ConnectionStrings:my-redis</c>, or <c>ConnectionStrings:my_redis</c>,
+    /// because many shells and platforms do not allow hyphens in variable names.
     /// </summary>
     /// <param name="settings">Returns the configuration value for a key.</param>
     /// <param name="name">The name of the connection string.</param>
     /// <param name="map">
-    /// The endpoint map, which an AppHost passes as <c>MY_REDIS_ENDPOINTMAP</c> in addition to the connection string; null if there is
-    /// none.
+    /// The endpoint map, which an AppHost passes as <c>MY_REDIS_ENDPOINTMAP</c> in addition to the connection string;
+    /// null if there is none.
     /// </param>
     /// <returns>The connection string; null if there is none.</returns>
     /// <exception cref="FormatException">The endpoint map is invalid.</exception>
@@ -94,9 +100,13 @@ public static class RedisConnectionString
     /// <param name="configuration">The configuration.</param>
     /// <param name="find">Returns the current connection string; null if there is none.</param>
     /// <param name="options">The options to update. New connections use them.</param>
-    internal static void FollowCredentials(IConfiguration configuration, Func<string?> find, ConfigurationOptions options)
+    internal static void FollowCredentials(
+        IConfiguration configuration,
+        Func<string?> find,
+        ConfigurationOptions options)
     {
-        // The options may have other credentials than the connection string, for example a token. Keep them until the string changes.
+        // The options may have other credentials than the connection string, for example a token. Keep them until the
+        // string changes.
         var applied = find();
         ChangeToken.OnChange(configuration.GetReloadToken, () =>
         {
@@ -117,7 +127,8 @@ public static class RedisConnectionString
             }
             catch (Exception e) when (e is ArgumentException or FormatException)
             {
-                // The configuration file may have been read while it was being written. Keep the previous password until the next change.
+                // The configuration file may have been read while it was being written. Keep the previous password
+                // until the next change.
             }
         });
     }
@@ -134,31 +145,39 @@ public static class RedisConnectionString
         for (var i = 0; i < parts.Length; i++)
         {
             var scheme = parts[i].Split(Separator)[0];
+
             // The separator can also occur in the value of an option.
             if (scheme.Length == parts[i].Length || scheme.Contains('='))
             {
                 continue;
             }
+
             if (scheme.ToUpperInvariant() is not ("REDIS" or "REDISS"))
             {
                 throw new ArgumentException(
                     "The connection string has a URL with an unsupported scheme. Use 'redis://' or 'rediss://'.");
             }
+
             if (!Uri.TryCreate(parts[i], UriKind.Absolute, out var url) || url.Host.Length == 0)
             {
                 throw new ArgumentException(
-                    "The URL is invalid. Use 'redis://user:password@host:port/database', with special characters percent-encoded.");
+                    "The URL is invalid. Use 'redis://user:password@host:port/database', "
+                    + "with special characters percent-encoded.");
             }
+
             var read = UrlSettings.Read(url);
             if (settings is not null && settings != read)
             {
                 throw new ArgumentException(
-                    "All 'redis://' URLs of a connection string must have the same scheme, user, password and database.");
+                    "All 'redis://' URLs of a connection string must have the same scheme, user, "
+                    + "password and database.");
             }
+
             settings = read;
             var port = url.Port < 0 ? 6379 : url.Port;
             parts[i] = string.Create(CultureInfo.InvariantCulture, $"{url.Host}:{port}");
         }
+
         rest = string.Join(',', parts);
         return settings;
     }
@@ -166,7 +185,9 @@ public static class RedisConnectionString
     /// <summary>Removes the certificate files from a connection string.</summary>
     /// <param name="connectionString">The connection string.</param>
     /// <param name="rest">The connection string without the files.</param>
-    /// <returns>An action that adds the certificates to the options; null if the connection string contains no files.</returns>
+    /// <returns>
+    /// An action that adds the certificates to the options; null if the connection string contains no files.
+    /// </returns>
     /// <exception cref="ArgumentException">A file cannot be used.</exception>
     private static Action<ConfigurationOptions>? TakeTls(string connectionString, out string rest)
     {
@@ -175,11 +196,16 @@ public static class RedisConnectionString
         {
             return null;
         }
-        var tls = new TlsFiles(files.GetValueOrDefault(CaFile), files.GetValueOrDefault(CertificateFile), files.GetValueOrDefault(KeyFile));
+
+        var tls = new TlsFiles(
+            files.GetValueOrDefault(CaFile),
+            files.GetValueOrDefault(CertificateFile),
+            files.GetValueOrDefault(KeyFile));
         if (tls is { Key: not null, Certificate: null })
         {
             throw new ArgumentException($"'{KeyFile}' requires '{CertificateFile}'.", nameof(connectionString));
         }
+
         try
         {
             tls.OptionsFor("localhost");
@@ -188,6 +214,7 @@ public static class RedisConnectionString
         {
             throw new ArgumentException(e.Message, nameof(connectionString), e);
         }
+
         return options => Apply(tls, options);
     }
 
@@ -197,6 +224,7 @@ public static class RedisConnectionString
         {
             throw new ArgumentException($"'ssl=false' cannot be combined with '{CaFile}' and '{CertificateFile}'.");
         }
+
         options.Ssl = true;
         options.CertificateValidation += TlsFailure.Verify;
         var protocols = options.SslProtocols ?? SslProtocols.None;
@@ -209,7 +237,8 @@ public static class RedisConnectionString
     }
 
     /// <inheritdoc cref="IsOfCluster(string, out string, out bool)"/>
-    internal static bool IsOfCluster(string connectionString, out string rest) => IsOfCluster(connectionString, out rest, out _);
+    internal static bool IsOfCluster(string connectionString, out string rest)
+        => IsOfCluster(connectionString, out rest, out _);
 
     /// <summary>Returns true if a connection string is for a Redis Cluster.</summary>
     /// <param name="connectionString">The connection string.</param>
@@ -223,6 +252,7 @@ public static class RedisConnectionString
     internal static bool IsOfCluster(string connectionString, out string rest, out bool forcesFailover)
     {
         ArgumentNullException.ThrowIfNull(connectionString);
+
         var words = Take(connectionString, [Topology, Failover], out rest);
         foreach (var (word, value) in words)
         {
@@ -230,10 +260,12 @@ public static class RedisConnectionString
             if (!value.Equals(known, StringComparison.OrdinalIgnoreCase))
             {
                 throw new ArgumentException(
-                    $"Unsupported value '{value}' for '{word}'. Use '{word.ToLowerInvariant()}={known}', or 'serviceName' for Sentinel.",
+                    $"Unsupported value '{value}' for '{word}'. Use '{word.ToLowerInvariant()}={known}', "
+                    + "or 'serviceName' for Sentinel.",
                     nameof(connectionString));
             }
         }
+
         forcesFailover = words.ContainsKey(Failover);
         var isCluster = words.ContainsKey(Topology);
         if (forcesFailover && !isCluster)
@@ -263,6 +295,7 @@ public static class RedisConnectionString
                 others.Add(part);
             }
         }
+
         rest = string.Join(',', others);
         return taken;
     }
@@ -275,10 +308,14 @@ public static class RedisConnectionString
             if (url.UserInfo.Length > 0 && login.Length == 1)
             {
                 // Some clients interpret a single word as the user, others as the password.
-                throw new ArgumentException("The 'redis://' URL has only one word before '@'. Use 'user:password@' or ':password@'.");
+                throw new ArgumentException(
+                    "The 'redis://' URL has only one word before '@'. Use 'user:password@' or ':password@'.");
             }
+
             var path = url.AbsolutePath.Trim('/');
-            int? database = int.TryParse(path, NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : null;
+            int? database = int.TryParse(path, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+                ? number
+                : null;
             if (url.Query.Length > 0 || url.Fragment.Length > 0 || (path.Length > 0 && database is null))
             {
                 throw new ArgumentException(
@@ -291,6 +328,7 @@ public static class RedisConnectionString
             return new UrlSettings(user, password, database, IsTls: url.Scheme == "rediss");
         }
 
-        private static string? Unescape(string? text) => string.IsNullOrEmpty(text) ? null : Uri.UnescapeDataString(text);
+        private static string? Unescape(string? text)
+            => string.IsNullOrEmpty(text) ? null : Uri.UnescapeDataString(text);
     }
 }

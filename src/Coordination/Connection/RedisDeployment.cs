@@ -7,18 +7,20 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs scripts and commands on a Redis deployment: a single server, a primary with replicas and Sentinels, or a Redis Cluster.
+/// Runs scripts and commands on a Redis deployment: a single server, a primary with replicas and Sentinels, or a Redis
+/// Cluster.
 /// </summary>
 /// <remarks>
-/// <see cref="EvaluateAsync"/> and <see cref="RunAsync"/> retry after a failover if this is safe. Otherwise, they throw an exception that
-/// indicates whether the command may have been applied.
+/// <see cref="EvaluateAsync"/> and <see cref="RunAsync"/> retry after a failover if this is safe. Otherwise, they throw
+/// an exception that indicates whether the command may have been applied.
 /// <para>
-/// A deployment that was created by <c>ConnectAsync</c>, <see cref="ConnectClusterAsync"/> or <c>AddRedisCoordination</c> follows every
-/// failover to the new primary. In a Redis Cluster, it also follows slots that move to another shard.
+/// A deployment that was created by <c>ConnectAsync</c>, <see cref="ConnectClusterAsync"/> or
+/// <c>AddRedisCoordination</c> follows every failover to the new primary. In a Redis Cluster, it also follows slots
+/// that move to another shard.
 /// </para>
 /// <para>
-/// All callers share one connection, or one connection per shard in a cluster. Blocking commands, such as stream reads and <c>WAIT</c>, use
-/// separate connections, because they would delay all other callers.
+/// All callers share one connection, or one connection per shard in a cluster. Blocking commands, such as stream reads
+/// and <c>WAIT</c>, use separate connections, because they would delay all other callers.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
@@ -40,20 +42,30 @@ public sealed class RedisDeployment : IAsyncDisposable
     private volatile Exception? _refusal;
     private volatile bool _isReached;
 
-    /// <summary>Initializes a new instance that uses an existing connection. It does not connect before it is first used.</summary>
+    /// <summary>
+    /// Initializes a new instance that uses an existing connection. It does not connect before it is first used.
+    /// </summary>
     /// <remarks>
-    /// The deployment never closes this connection, and does not follow failovers itself. With Sentinels, StackExchange.Redis finds the new
-    /// primary, but this takes longer. If the connection leads to a Redis Cluster, all calls throw a <see cref="NotSupportedException"/>.
-    /// To follow failovers faster, or to use a cluster, call
-    /// <see cref="ConnectAsync(ConfigurationOptions, ILoggerFactory?, IWriteGuardProvider?)"/>, or <c>AddRedisCoordination</c> in a host.
+    /// The deployment never closes this connection, and does not follow failovers itself. With Sentinels,
+    /// StackExchange.Redis finds the new primary, but this takes longer. If the connection leads to a Redis Cluster,
+    /// all calls throw a <see cref="NotSupportedException"/>. To follow failovers faster, or to use a cluster, call
+    /// <see cref="ConnectAsync(ConfigurationOptions, ILoggerFactory?, IWriteGuardProvider?)"/>, or
+    /// <c>AddRedisCoordination</c> in a host.
     /// </remarks>
-    /// <param name="shared">Returns the shared connection. It is called for each command, and may throw while Redis is unavailable.</param>
-    /// <param name="options">Returns the options of the shared connection. Connections for blocking commands use the same options.</param>
-    /// <param name="guard">
-    /// Restricts when the deployment accepts writes. For example, the monitor of a region makes the server reject every script while the
-    /// region is a standby. If this is null, the default, writes are always accepted.
+    /// <param name="shared">
+    /// Returns the shared connection. It is called for each command, and may throw while Redis is unavailable.
     /// </param>
-    public RedisDeployment(Func<IConnectionMultiplexer> shared, Func<ConfigurationOptions> options, IWriteGuardProvider? guard = null)
+    /// <param name="options">
+    /// Returns the options of the shared connection. Connections for blocking commands use the same options.
+    /// </param>
+    /// <param name="guard">
+    /// Restricts when the deployment accepts writes. For example, the monitor of a region makes the server reject every
+    /// script while the region is a standby. If this is null, the default, writes are always accepted.
+    /// </param>
+    public RedisDeployment(
+        Func<IConnectionMultiplexer> shared,
+        Func<ConfigurationOptions> options,
+        IWriteGuardProvider? guard = null)
     {
         ArgumentNullException.ThrowIfNull(shared);
         ArgumentNullException.ThrowIfNull(options);
@@ -63,7 +75,11 @@ public sealed class RedisDeployment : IAsyncDisposable
         guard?.Guard.Switched += (isActive, primary) => _primary.Follower?.OnRegionSwitched(isActive, primary);
     }
 
-    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard, TimeProvider clock)
+    private RedisDeployment(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        IWriteGuardProvider? guard,
+        TimeProvider clock)
     {
         Clock = clock;
         var forCluster = options.Clone();
@@ -100,7 +116,11 @@ public sealed class RedisDeployment : IAsyncDisposable
         }
     }
 
-    private RedisDeployment(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover, TimeProvider clock)
+    private RedisDeployment(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        bool forcesFailover,
+        TimeProvider clock)
     {
         _options = () => options;
         Clock = clock;
@@ -108,37 +128,46 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>
-    /// Gets the shared connection. Do not send blocking commands through it. In a cluster, this is the connection to one of the shards,
-    /// which you can use for pub/sub but not for keys.
+    /// Gets the shared connection. Do not send blocking commands through it. In a cluster, this is the connection to
+    /// one of the shards, which you can use for pub/sub but not for keys.
     /// </summary>
     /// <exception cref="RedisConnectionException">The connection has not been established yet.</exception>
     public IConnectionMultiplexer Connection => (_cluster?.Any ?? _primary!).Connection;
 
     /// <summary>
-    /// Gets the database of the shared connection. In a cluster, it contains the keys of only one shard, so use <see cref="DatabaseOf"/>
-    /// instead.
+    /// Gets the database of the shared connection. In a cluster, it contains the keys of only one shard, so use
+    /// <see cref="DatabaseOf"/> instead.
     /// </summary>
     /// <remarks>
-    /// Commands that you send through this database are not retried after a failover, and throw the exceptions of StackExchange.Redis.
-    /// Prefer <see cref="RunAsync"/>.
+    /// Commands that you send through this database are not retried after a failover, and throw the exceptions of
+    /// StackExchange.Redis. Prefer <see cref="RunAsync"/>.
     /// </remarks>
     /// <inheritdoc cref="Connection" path="/exception"/>
     public IDatabase Database => (_cluster?.Any ?? _primary!).Database;
 
-    /// <summary>Gets the clock for retries, failovers and durable writes. Timeouts of sockets and replies use the real time.</summary>
-    /// <remarks>This is not the clock of the host. An application's test that stops that clock must still be able to reach Redis.</remarks>
+    /// <summary>
+    /// Gets the clock for retries, failovers and durable writes. Timeouts of sockets and replies use the real time.
+    /// </summary>
+    /// <remarks>
+    /// This is not the clock of the host. An application's test that stops that clock must still be able to reach
+    /// Redis.
+    /// </remarks>
     internal TimeProvider Clock { get; } = TimeProvider.System;
 
-    /// <summary>Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.</summary>
+    /// <summary>
+    /// Gets the prefix of all channels (<c>channelPrefix</c> in the connection string); empty if there is none.
+    /// </summary>
     internal string ChannelPrefix => (string?)_options().ChannelPrefix ?? "";
 
     /// <summary>
-    /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the slots are known.
+    /// Gets all primaries. In a cluster, these are the primaries that serve slots, and the list is empty until the
+    /// slots are known.
     /// </summary>
     internal IReadOnlyList<RedisPrimary> Primaries => _cluster?.All ?? _single;
 
     /// <summary>
-    /// Gets a value indicating whether this is a Redis Cluster. In a cluster, all keys of a script must be in the same slot.
+    /// Gets a value indicating whether this is a Redis Cluster. In a cluster, all keys of a script must be in the same
+    /// slot.
     /// </summary>
     public bool IsCluster => _cluster is not null;
 
@@ -148,7 +177,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the task that opens the shared connection; null for a cluster or an existing connection.</summary>
     internal Task<ConnectionMultiplexer>? Connecting { get; }
 
-    /// <summary>Gets the reason why the options do not fit the cluster that was detected; null if there is none.</summary>
+    /// <summary>
+    /// Gets the reason why the options do not fit the cluster that was detected; null if there is none.
+    /// </summary>
     internal Exception? Refusal => _refusal;
 
     /// <summary>Gets a task that completes when a slot of the cluster moves to another shard.</summary>
@@ -157,7 +188,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     /// <summary>Gets the slots of the cluster that are moving to another shard key by key.</summary>
     internal IReadOnlyList<int> MovingSlots => _cluster!.Cluster.MovingSlots;
 
-    /// <summary>Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.</summary>
+    /// <summary>
+    /// Gets a task that completes after the first connection attempt or, for a cluster, when all shards are connected.
+    /// </summary>
     internal Task Connected
     {
         get
@@ -172,8 +205,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>
-    /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the start of the host,
-    /// which has already waited for the connection.
+    /// Gets a value indicating whether the deployment's own connection is not open. Services then do not delay the
+    /// start of the host, which has already waited for the connection.
     /// </summary>
     internal bool IsDisconnected
     {
@@ -193,33 +226,37 @@ public sealed class RedisDeployment : IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.</summary>
+    /// <summary>
+    /// Returns the database that stores a key. It has the same limitations as <see cref="Database"/>.
+    /// </summary>
     /// <remarks>
-    /// In a cluster, get the database again for each command, because slots can move to another shard. A command can fail while the slot of
-    /// its key is moving. <see cref="RedisFailure.Of"/> then returns <see cref="RedisFailureKind.NotApplied"/>, and you can retry the
-    /// command.
+    /// In a cluster, get the database again for each command, because slots can move to another shard. A command can
+    /// fail while the slot of its key is moving. <see cref="RedisFailure.Of"/> then returns
+    /// <see cref="RedisFailureKind.NotApplied"/>, and you can retry the command.
     /// </remarks>
     /// <param name="key">The key.</param>
     /// <inheritdoc cref="Connection" path="/exception"/>
     public IDatabase DatabaseOf(RedisKey key) => PrimaryOf(key).Database;
 
     /// <summary>
-    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The deployment detects a Redis Cluster, and follows every
-    /// failover to the new primary. In a host, use <c>AddRedisCoordination</c> instead.
+    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The deployment detects a Redis Cluster, and
+    /// follows every failover to the new primary. In a host, use <c>AddRedisCoordination</c> instead.
     /// </summary>
     /// <param name="options">
-    /// The servers, or the Sentinels with a service name, and the credentials. The method does not modify the options. If you change the
-    /// user or password in them later, new connections use the new values.
+    /// The servers, or the Sentinels with a service name, and the credentials. The method does not modify the options.
+    /// If you change the user or password in them later, new connections use the new values.
     /// </param>
     /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
     /// <param name="guard">
-    /// Restricts when the deployment accepts writes, for example the monitor of its region. Dispose the guard after the deployment. If this
-    /// is null, the default, writes are always accepted.
+    /// Restricts when the deployment accepts writes, for example the monitor of its region. Dispose the guard after the
+    /// deployment. If this is null, the default, writes are always accepted.
     /// </param>
     /// <returns>The deployment. Dispose it to close its connections.</returns>
     /// <exception cref="ArgumentException">The options do not contain a server.</exception>
     public static async Task<RedisDeployment> ConnectAsync(
-        ConfigurationOptions options, ILoggerFactory? loggers = null, IWriteGuardProvider? guard = null)
+        ConfigurationOptions options,
+        ILoggerFactory? loggers = null,
+        IWriteGuardProvider? guard = null)
     {
         var deployment = Open(options, loggers ?? NullLoggerFactory.Instance, guard);
         try
@@ -236,33 +273,39 @@ public sealed class RedisDeployment : IAsyncDisposable
 
     /// <summary>Does the same as <c>ConnectAsync</c>, but returns immediately and connects in the background.</summary>
     internal static RedisDeployment Open(
-        ConfigurationOptions options, ILoggerFactory loggers, IWriteGuardProvider? guard, TimeProvider? clock = null)
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        IWriteGuardProvider? guard,
+        TimeProvider? clock = null)
         => new(OwnOptions(options), loggers, guard, clock ?? TimeProvider.System);
 
     /// <summary>
-    /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use <c>AddRedisCoordination</c>
-    /// instead.
+    /// Connects to a Redis Cluster with the settings of <see cref="RedisConnectionDefaults"/>. In a host, use
+    /// <c>AddRedisCoordination</c> instead.
     /// </summary>
     /// <remarks>
-    /// The deployment follows failovers, and slots that move to another shard. This method returns when all shards are connected, or after
-    /// 5 seconds at the latest. The deployment connects to the remaining shards when they become available.
+    /// The deployment follows failovers, and slots that move to another shard. This method returns when all shards are
+    /// connected, or after 5 seconds at the latest. The deployment connects to the remaining shards when they become
+    /// available.
     /// </remarks>
     /// <param name="options">
-    /// Some of the nodes, and the credentials. The method does not modify the options. If you change the user or password in them later,
-    /// new connections use the new values.
+    /// Some of the nodes, and the credentials. The method does not modify the options. If you change the user or
+    /// password in them later, new connections use the new values.
     /// </param>
     /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
     /// <param name="forcesFailover">
-    /// true to promote a replica as soon as the process of its primary has ended (<c>CLUSTER FAILOVER FORCE</c>), instead of after the node
-    /// timeout. If the primary is in fact still running, writes that no replica has received are lost. Writes with
-    /// <see cref="Durability.Replica"/> are safe. The default is false. See docs/cluster.md.
+    /// true to promote a replica as soon as the process of its primary has ended (<c>CLUSTER FAILOVER FORCE</c>),
+    /// instead of after the node timeout. If the primary is in fact still running, writes that no replica has received
+    /// are lost. Writes with <see cref="Durability.Replica"/> are safe. The default is false. See docs/cluster.md.
     /// </param>
     /// <returns>The deployment. Dispose it to close its connections.</returns>
     /// <exception cref="ArgumentException">
     /// The options do not contain a server, or they contain a service name, a proxy, or a database other than 0.
     /// </exception>
     public static async Task<RedisDeployment> ConnectClusterAsync(
-        ConfigurationOptions options, ILoggerFactory? loggers = null, bool forcesFailover = false)
+        ConfigurationOptions options,
+        ILoggerFactory? loggers = null,
+        bool forcesFailover = false)
     {
         var deployment = ForCluster(options, loggers ?? NullLoggerFactory.Instance, forcesFailover);
         var timeout = Task.Delay(RedisPrimary.DefaultRetryTimeout, deployment.Clock);
@@ -270,27 +313,34 @@ public sealed class RedisDeployment : IAsyncDisposable
         return deployment;
     }
 
-    /// <summary>Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.</summary>
-    internal static RedisDeployment ForCluster(ConfigurationOptions options, ILoggerFactory loggers, bool forcesFailover)
+    /// <summary>
+    /// Does the same as <see cref="ConnectClusterAsync"/>, but returns immediately and connects in the background.
+    /// </summary>
+    internal static RedisDeployment ForCluster(
+        ConfigurationOptions options,
+        ILoggerFactory loggers,
+        bool forcesFailover)
         => new(OwnOptions(options), loggers, forcesFailover, TimeProvider.System);
 
     private static ConfigurationOptions OwnOptions(ConfigurationOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
+
         if (options.EndPoints.Count == 0)
         {
             throw new ArgumentException("The connection string or the options must contain a server.", nameof(options));
         }
+
         var own = CurrentCredentials.Copy(options);
         RedisConnectionDefaults.Apply(own);
         return own;
     }
 
     /// <param name="connectionString">
-    /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for Sentinels. A Redis
-    /// Cluster is detected. Adding <c>topology=cluster,failover=forced</c> sets the parameter <c>forcesFailover</c> of
-    /// <see cref="ConnectClusterAsync"/> to true. A server can also be a URL: <c>redis://user:password@host:port/database</c>. For TLS, see
-    /// <see cref="RedisConnectionString"/>.
+    /// A StackExchange.Redis connection string: <c>localhost:6379</c>, or <c>host:port,...,serviceName=NAME</c> for
+    /// Sentinels. A Redis Cluster is detected. Adding <c>topology=cluster,failover=forced</c> sets the parameter
+    /// <c>forcesFailover</c> of <see cref="ConnectClusterAsync"/> to true. A server can also be a URL:
+    /// <c>redis://user:password@host:port/database</c>. For TLS, see <see cref="RedisConnectionString"/>.
     /// </param>
     /// <param name="loggers">The factory that creates the loggers; null to disable logging.</param>
     /// <exception cref="ArgumentException">The connection string is invalid.</exception>
@@ -298,71 +348,96 @@ public sealed class RedisDeployment : IAsyncDisposable
     public static Task<RedisDeployment> ConnectAsync(string connectionString, ILoggerFactory? loggers = null)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionString);
+
         var options = RedisConnectionString.Parse(connectionString);
         return RedisConnectionString.IsOfCluster(connectionString, out _, out var forcesFailover)
             ? ConnectClusterAsync(options, loggers, forcesFailover)
             : ConnectAsync(options, loggers);
     }
 
-    /// <summary>Runs a script on the primary. If a failover prevents this, the library retries the script for up to 5 seconds.</summary>
+    /// <summary>
+    /// Runs a script on the primary. If a failover prevents this, the library retries the script for up to 5 seconds.
+    /// </summary>
     /// <param name="script">
-    /// The script. If its reply is lost, the library retries the script only if it is <see cref="RedisScript.Repeatable"/>.
+    /// The script. If its reply is lost, the library retries the script only if it is
+    /// <see cref="RedisScript.Repeatable"/>.
     /// </param>
-    /// <param name="keys">The keys, at least one. In a cluster, all keys must be in the same slot, so give them a common hash tag.</param>
+    /// <param name="keys">
+    /// The keys, at least one. In a cluster, all keys must be in the same slot, so give them a common hash tag.
+    /// </param>
     /// <param name="arguments">The arguments.</param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. If the script has already been sent, it may still be applied.
     /// </param>
-    /// <exception cref="ArgumentException">The keys are in different slots of a cluster. The script was not sent.</exception>
-    /// <exception cref="RedisServerException">
-    /// The script failed, but anything that it wrote before the error remains. Or an argument is longer than the server accepts, and the
-    /// script was not sent.
+    /// <exception cref="ArgumentException">
+    /// The keys are in different slots of a cluster. The script was not sent.
     /// </exception>
-    /// <exception cref="RedisUnavailableException">No primary accepted the script in time. It was not applied.</exception>
+    /// <exception cref="RedisServerException">
+    /// The script failed, but anything that it wrote before the error remains. Or an argument is longer than the server
+    /// accepts, and the script was not sent.
+    /// </exception>
+    /// <exception cref="RedisUnavailableException">
+    /// No primary accepted the script in time. It was not applied.
+    /// </exception>
     /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The script may have been applied.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public Task<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(script);
         ArgumentNullException.ThrowIfNull(arguments);
         return PrimaryOf(keys).EvaluateAsync(script, keys, arguments, cancellationToken).AsTask();
     }
 
-    /// <summary>Runs a command on the primary. If a failover prevents this, the library retries the command for up to 5 seconds.</summary>
+    /// <summary>
+    /// Runs a command on the primary. If a failover prevents this, the library retries the command for up to 5 seconds.
+    /// </summary>
     /// <remarks>
-    /// If the application collects the spans of this library, the library registers a profiler on the shared connection. This replaces any
-    /// profiler that you have registered. A value longer than the server's <c>proto-max-bulk-len</c> makes it close that connection.
+    /// If the application collects the spans of this library, the library registers a profiler on the shared
+    /// connection. This replaces any profiler that you have registered. A value longer than the server's
+    /// <c>proto-max-bulk-len</c> makes it close that connection.
     /// </remarks>
     /// <param name="key">A key that the command uses. In a cluster, it determines the shard.</param>
     /// <param name="command">Sends the command. It is called once for each attempt.</param>
     /// <param name="repeatable">
-    /// true if the command can safely run twice, because it only reads data or always leads to the same state. The library then also
-    /// retries the command if its reply is lost.
+    /// true if the command can safely run twice, because it only reads data or always leads to the same state. The
+    /// library then also retries the command if its reply is lost.
     /// </param>
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. If the command has already been sent, it may still be applied.
     /// </param>
     /// <exception cref="RedisServerException">The server rejected the command.</exception>
-    /// <exception cref="RedisUnavailableException">No primary accepted the command in time. It was not applied.</exception>
-    /// <exception cref="RedisOutcomeUnknownException">The reply was lost. The command may have been applied.</exception>
+    /// <exception cref="RedisUnavailableException">
+    /// No primary accepted the command in time. It was not applied.
+    /// </exception>
+    /// <exception cref="RedisOutcomeUnknownException">
+    /// The reply was lost. The command may have been applied.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public Task<T> RunAsync<T>(
-        RedisKey key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
+        RedisKey key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(command);
         return PrimaryOf(key).RunAsync(key, command, repeatable, cancellationToken);
     }
 
     /// <summary>
-    /// Waits until the region of this deployment accepts writes, as far as this process knows. Completes immediately if the deployment has
-    /// no regions.
+    /// Waits until the region of this deployment accepts writes, as far as this process knows. Completes immediately if
+    /// the deployment has no regions.
     /// </summary>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken = default)
         => _primary?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
 
-    /// <summary>Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.</summary>
+    /// <summary>
+    /// Closes the connections that this deployment opened. A connection that you passed to the constructor stays open.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
@@ -371,6 +446,7 @@ public sealed class RedisDeployment : IAsyncDisposable
         {
             await _cluster.Cluster.DisposeAsync().ConfigureAwait(false);
         }
+
         if (Connecting is not null)
         {
             await ((Task)Connecting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -378,6 +454,7 @@ public sealed class RedisDeployment : IAsyncDisposable
             {
                 await Connecting.Result.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
             }
+
             await _follower!.DisposeAsync().ConfigureAwait(false);
         }
     }
@@ -394,12 +471,16 @@ public sealed class RedisDeployment : IAsyncDisposable
         return _cluster?.PrimaryOf(keys) ?? _primary!;
     }
 
-    /// <summary>Waits until the topology is known, so that <see cref="PrimaryOf(RedisKey)"/> returns the right primary.</summary>
+    /// <summary>
+    /// Waits until the topology is known, so that <see cref="PrimaryOf(RedisKey)"/> returns the right primary.
+    /// </summary>
     /// <inheritdoc cref="RedisPrimary.WaitUntilStartedAsync" path="/exception"/>
     internal ValueTask WaitUntilStartedAsync(CancellationToken cancellationToken)
         => _primary?.WaitUntilStartedAsync(cancellationToken) ?? default;
 
-    /// <summary>Waits until the slot of a key has left a shard. Without a cluster, waits until the token is cancelled.</summary>
+    /// <summary>
+    /// Waits until the slot of a key has left a shard. Without a cluster, waits until the token is cancelled.
+    /// </summary>
     internal async Task WaitUntilMovedAsync(RedisKey key, RedisPrimary from, CancellationToken cancellationToken)
     {
         while (true)
@@ -409,6 +490,7 @@ public sealed class RedisDeployment : IAsyncDisposable
             {
                 return;
             }
+
             await changed.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
     }
@@ -416,6 +498,7 @@ public sealed class RedisDeployment : IAsyncDisposable
     private async Task ConnectOnceAsync()
     {
         var connection = await Connecting!.ConfigureAwait(false);
+
         // The connection to a cluster is closed as soon as it is recognized.
         if (connection.IsConnected || _isReached)
         {
@@ -469,7 +552,9 @@ public sealed class RedisDeployment : IAsyncDisposable
         return new ClusterPrimaries(follower, options);
     }
 
-    /// <summary>Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.</summary>
+    /// <summary>
+    /// Returns the application's connection. In a cluster, <c>WAIT</c> would not reach the node that has the write.
+    /// </summary>
     private IConnectionMultiplexer RefuseCluster(IConnectionMultiplexer connection)
     {
         if (connection == _verifiedConnection || !connection.IsConnected)
@@ -489,7 +574,8 @@ public sealed class RedisDeployment : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until a server answers. If the server is part of a cluster, replaces the initial connection with cluster connections.
+    /// Waits until a server answers. If the server is part of a cluster, replaces the initial connection with cluster
+    /// connections.
     /// </summary>
     private async Task DetectTopologyAsync(ConfigurationOptions options, ILoggerFactory loggers)
     {
@@ -499,12 +585,14 @@ public sealed class RedisDeployment : IAsyncDisposable
             _primary!.DiagnoseIfDisconnected(connection);
             await Task.Delay(s_pollInterval, Clock, _stopping.Token).ConfigureAwait(false);
         }
+
         _isReached = true;
         if (!LeadsToCluster(connection))
         {
             _verifiedConnection = connection;
             return;
         }
+
         await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
         await NodeTls.UseSeedNameIfNeededAsync(options, _stopping.Token).ConfigureAwait(false);
         try

@@ -8,17 +8,22 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Connects to one primary, and runs scripts and commands on it. Retries those that fail during a failover. A Redis Cluster has one
-/// instance for each shard; other deployments have a single instance. Safe for concurrent use.
+/// Connects to one primary, and runs scripts and commands on it. Retries those that fail during a failover. A Redis
+/// Cluster has one instance for each shard; other deployments have a single instance. Safe for concurrent use.
 /// </summary>
 /// <param name="shared">Returns the shared connection; see <see cref="RedisDeployment"/>.</param>
 /// <param name="options">Returns the options for dedicated connections.</param>
 /// <param name="guard">Allows writes only in the active region; null if there are no regions.</param>
-/// <param name="owner">Returns the primary of the shard that currently serves a key; null if this is not a cluster.</param>
+/// <param name="owner">
+/// Returns the primary of the shard that currently serves a key; null if this is not a cluster.
+/// </param>
 /// <param name="index">The zero-based index of the shard.</param>
 internal sealed class RedisPrimary(
-    Func<IConnectionMultiplexer> shared, Func<ConfigurationOptions> options, IWriteGuard? guard = null,
-    Func<RedisKey, RedisPrimary>? owner = null, int index = 0)
+    Func<IConnectionMultiplexer> shared,
+    Func<ConfigurationOptions> options,
+    IWriteGuard? guard = null,
+    Func<RedisKey, RedisPrimary>? owner = null,
+    int index = 0)
 {
     /// <summary>5 seconds, which is also the client's default timeout. A failover usually takes less time.</summary>
     public static readonly TimeSpan DefaultRetryTimeout = TimeSpan.FromSeconds(5);
@@ -37,7 +42,9 @@ internal sealed class RedisPrimary(
 
     private Task<ServerCapabilities>? _capabilities;
 
-    /// <summary>Gets or sets the task that calls wait for until the first connection is open and the topology is known.</summary>
+    /// <summary>
+    /// Gets or sets the task that calls wait for until the first connection is open and the topology is known.
+    /// </summary>
     public Task Starting { get; set; } = Task.CompletedTask;
 
     /// <summary>Gets or sets the time for which a failed command is retried. Tests shorten it.</summary>
@@ -46,7 +53,9 @@ internal sealed class RedisPrimary(
     /// <inheritdoc cref="RedisDeployment.Clock"/>
     public TimeProvider Clock { get; init; } = TimeProvider.System;
 
-    /// <summary>Gets the object that follows a failover behind one address; null with Sentinels and in a cluster.</summary>
+    /// <summary>
+    /// Gets the object that follows a failover behind one address; null with Sentinels and in a cluster.
+    /// </summary>
     public AddressFollower? Address { get; init; }
 
     /// <summary>Gets the shared connection. Do not send blocking commands through it.</summary>
@@ -62,18 +71,22 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// Gets the database of the shared connection. Prefer <see cref="RedisDeployment.RunAsync"/>, which retries after a failover. If you
-    /// cannot use it, explain why in a comment.
+    /// Gets the database of the shared connection. Prefer <see cref="RedisDeployment.RunAsync"/>, which retries after a
+    /// failover. If you cannot use it, explain why in a comment.
     /// </summary>
     /// <inheritdoc cref="Connection" path="/exception"/>
     public IDatabase Database => Connection.GetDatabase();
 
-    /// <summary>Gets the server at the other end of the shared connection, for commands about the server itself.</summary>
+    /// <summary>
+    /// Gets the server at the other end of the shared connection, for commands about the server itself.
+    /// </summary>
     /// <exception cref="RedisConnectionException">No primary is connected, for example during a failover.</exception>
     public IServer Server => Array.Find(Connection.GetServers(), IsConnectedPrimary) ?? throw NoPrimary();
 
     /// <summary>Gets the address of the primary.</summary>
-    /// <exception cref="RedisConnectionException">No primary is connected, or the Sentinels have not reported one yet.</exception>
+    /// <exception cref="RedisConnectionException">
+    /// No primary is connected, or the Sentinels have not reported one yet.
+    /// </exception>
     public EndPoint EndPoint
     {
         get
@@ -153,6 +166,7 @@ internal sealed class RedisPrimary(
             known = Follower is null ? ServerCapabilities.ReadAsync(this) : Task.FromResult(ServerCapabilities.All);
             _capabilities = known;
         }
+
         return known.WaitAsync(cancellationToken);
     }
 
@@ -160,9 +174,12 @@ internal sealed class RedisPrimary(
     public void ForgetCapabilities() => _capabilities = null;
 
     /// <summary>Returns the script with the guard's check, if the script needs one.</summary>
-    public RedisScript Guarded(RedisScript script) => guard is null || script.IsForAnyRegion ? script : script.Guarded(guard);
+    public RedisScript Guarded(RedisScript script)
+        => guard is null || script.IsForAnyRegion ? script : script.Guarded(guard);
 
-    /// <summary>Waits until the region of this deployment is active. Completes immediately if there are no regions.</summary>
+    /// <summary>
+    /// Waits until the region of this deployment is active. Completes immediately if there are no regions.
+    /// </summary>
     public Task WaitUntilActiveAsync(CancellationToken cancellationToken)
         => guard?.WaitUntilActiveAsync(cancellationToken) ?? Task.CompletedTask;
 
@@ -170,22 +187,32 @@ internal sealed class RedisPrimary(
     public PrimaryRoute? Route => Source?.Route;
 
     /// <summary>
-    /// Runs a script by its hash, or by its text if it is not in the server's script cache. If the script was not applied, it is retried
-    /// for up to <see cref="RetryTimeout"/>. If the outcome is unknown, only a repeatable script is retried.
+    /// Runs a script by its hash, or by its text if it is not in the server's script cache. If the script was not
+    /// applied, it is retried for up to <see cref="RetryTimeout"/>. If the outcome is unknown, only a repeatable script
+    /// is retried.
     /// </summary>
     /// <inheritdoc cref="RedisDeployment.EvaluateAsync" path="/exception"/>
     public ValueTask<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
         => TraceAsync(script.Name, _ => RunWithRetriesAsync(script, keys, arguments, cancellationToken));
 
     /// <summary>Runs a command that has no key, because it concerns the primary itself.</summary>
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
-    public Task<T> RunAsync<T>(Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
+    public Task<T> RunAsync<T>(
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
         => RunAsync(null, command, repeatable, cancellationToken);
 
     /// <inheritdoc cref="RedisDeployment.RunAsync"/>
     public Task<T> RunAsync<T>(
-        RedisKey? key, Func<IDatabase, Task<T>> command, bool repeatable, CancellationToken cancellationToken = default)
+        RedisKey? key,
+        Func<IDatabase, Task<T>> command,
+        bool repeatable,
+        CancellationToken cancellationToken = default)
     {
         return TraceAsync(script: null, RunInProfileAsync).AsTask();
 
@@ -194,7 +221,12 @@ internal sealed class RedisPrimary(
             var profile = span is null ? null : CommandProfile.Begin(shared);
             try
             {
-                return await RetryAsync((database, _) => command(database), key, repeatable, isGuarded: false, cancellationToken)
+                return await RetryAsync(
+                    (database, _) => command(database),
+                    key,
+                    repeatable,
+                    isGuarded: false,
+                    cancellationToken)
                     .ConfigureAwait(false);
             }
             finally
@@ -224,8 +256,8 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// Reports the error of a command on a dedicated connection. If the error shows that the node was demoted or no longer serves the slot,
-    /// the new primary is looked up immediately.
+    /// Reports the error of a command on a dedicated connection. If the error shows that the node was demoted or no
+    /// longer serves the slot, the new primary is looked up immediately.
     /// </summary>
     public void ReportFailure(Exception failure)
     {
@@ -237,21 +269,27 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>
-    /// Opens a dedicated connection to the current primary for blocking commands. During a failover, waits for the new primary.
+    /// Opens a dedicated connection to the current primary for blocking commands. During a failover, waits for the new
+    /// primary.
     /// </summary>
     /// <remarks>
-    /// The connection never switches to another node. If a command fails, dispose the connection and open a new one, which connects to the
-    /// new primary.
+    /// The connection never switches to another node. If a command fails, dispose the connection and open a new one,
+    /// which connects to the new primary.
     /// </remarks>
     /// <param name="purpose">The suffix of the connection's name in <c>CLIENT LIST</c>.</param>
     /// <param name="longestReply">
     /// The maximum time for which a command can block on the server. The client waits slightly longer for the reply.
     /// </param>
-    /// <param name="bound">The time for which failed attempts are retried. Without Sentinels, there is only one attempt.</param>
+    /// <param name="bound">
+    /// The time for which failed attempts are retried. Without Sentinels, there is only one attempt.
+    /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="RedisConnectionException">No primary is known, or the primary does not respond.</exception>
     public async Task<DedicatedConnection> OpenDedicatedAsync(
-        string purpose, TimeSpan longestReply, TimeSpan bound, CancellationToken cancellationToken)
+        string purpose,
+        TimeSpan longestReply,
+        TimeSpan bound,
+        CancellationToken cancellationToken)
     {
         var start = Clock.GetTimestamp();
         while (true)
@@ -261,9 +299,11 @@ internal sealed class RedisPrimary(
             var attempt = OpenOnceAsync(purpose, longestReply, attempting.Token);
             if (changed is not null && await Task.WhenAny(attempt, changed).ConfigureAwait(false) == changed)
             {
-                // Another node is now the primary. An attempt to connect to the old one could take the entire connect timeout.
+                // Another node is now the primary. An attempt to connect to the old one could take the entire connect
+                // timeout.
                 await attempting.CancelAsync().ConfigureAwait(false);
             }
+
             try
             {
                 var connection = await attempt.ConfigureAwait(false);
@@ -271,15 +311,18 @@ internal sealed class RedisPrimary(
                 {
                     return connection;
                 }
+
                 await connection.DisposeAsync().ConfigureAwait(false);
             }
-            catch (OperationCanceledException) when (attempting.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            catch (OperationCanceledException)
+                when (attempting.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
             {
                 // The attempt was cancelled above, because the primary has changed. Try the new primary.
             }
             catch (RedisConnectionException) when (changed is not null && Clock.GetElapsedTime(start) < bound)
             {
-                await Task.WhenAny(changed, Task.Delay(s_reconnectDelay, Clock, cancellationToken)).ConfigureAwait(false);
+                await Task.WhenAny(changed, Task.Delay(s_reconnectDelay, Clock, cancellationToken))
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -293,12 +336,17 @@ internal sealed class RedisPrimary(
         return new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, message);
     }
 
-    /// <summary>Returns the primary that currently serves a key. Without a key or a cluster, returns this one.</summary>
+    /// <summary>
+    /// Returns the primary that currently serves a key. Without a key or a cluster, returns this one.
+    /// </summary>
     private RedisPrimary OwnerOf(RedisKey? key) => key is null || owner is null ? this : owner(key.Value);
 
     /// <summary>Does the same as <see cref="EvaluateAsync"/>, but without a span.</summary>
     public async ValueTask<RedisResult> RunWithRetriesAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, CancellationToken cancellationToken = default)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken = default)
     {
         var guarded = Guarded(script);
         try
@@ -318,10 +366,12 @@ internal sealed class RedisPrimary(
             : guarded.SendHashAsync(database, keys, arguments, CommandFlags.DemandMaster);
     }
 
-    /// <summary>Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.</summary>
+    /// <summary>
+    /// Sends a script or command until a primary accepts it, or until <see cref="RetryTimeout"/> has expired.
+    /// </summary>
     /// <param name="sendAsync">
-    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the server needs the text of
-    /// the script.
+    /// Sends exactly one command, so that nothing is sent after a cancellation. The second argument is true if the
+    /// server needs the text of the script.
     /// </param>
     /// <param name="key">The key that determines the shard of a retry; null to stay on this shard.</param>
     /// <param name="repeatable">true to retry also after a lost reply.</param>
@@ -329,10 +379,15 @@ internal sealed class RedisPrimary(
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<T> RetryAsync<T>(
-        Func<IDatabase, bool, Task<T>> sendAsync, RedisKey? key, bool repeatable, bool isGuarded, CancellationToken cancellationToken)
+        Func<IDatabase, bool, Task<T>> sendAsync,
+        RedisKey? key,
+        bool repeatable,
+        bool isGuarded,
+        CancellationToken cancellationToken)
     {
         var start = Clock.GetTimestamp();
         await WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
+
         // The deployment may have turned out to be a cluster in the meantime.
         var target = Source is null ? OwnerOf(key) : this;
         var byText = false;
@@ -359,6 +414,7 @@ internal sealed class RedisPrimary(
                     {
                         await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
                     }
+
                     return result;
                 }
                 catch (ObjectDisposedException e) when (e.ObjectName == database.Multiplexer.ToString())
@@ -373,7 +429,8 @@ internal sealed class RedisPrimary(
                 {
                     byText = true;
                 }
-                catch (Exception e) when (e is not RedisOutcomeUnknownException && RedisFailure.Of(e) != RedisFailureKind.Final)
+                catch (Exception e)
+                    when (e is not RedisOutcomeUnknownException && RedisFailure.Of(e) != RedisFailureKind.Final)
                 {
                     mayBeApplied |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
                     await target.WaitForRetryAsync(e, repeatable, start, cancellationToken).ConfigureAwait(false);
@@ -401,7 +458,9 @@ internal sealed class RedisPrimary(
 
     private async ValueTask<T> RunInSpanAsync<T>(string? script, Func<Activity?, ValueTask<T>> runAsync)
     {
-        using var span = script is null ? CoordinationDiagnostics.StartClientSpan("redis") : CommandSpan.StartScript(script);
+        using var span = script is null
+            ? CoordinationDiagnostics.StartClientSpan("redis")
+            : CommandSpan.StartScript(script);
         var start = Clock.GetTimestamp();
         try
         {
@@ -419,11 +478,14 @@ internal sealed class RedisPrimary(
             {
                 span.SetServer(KnownEndPoint);
             }
+
             Route?.RecordDelay(span, start);
         }
     }
 
-    /// <summary>Returns the database for the next attempt. If a planned switchover is in progress, waits until it has finished.</summary>
+    /// <summary>
+    /// Returns the database for the next attempt. If a planned switchover is in progress, waits until it has finished.
+    /// </summary>
     /// <exception cref="RedisUnavailableException">This process has not been able to connect to Redis yet.</exception>
     private ValueTask<IDatabase> GetDatabaseAsync(PrimaryRoute? route, CancellationToken cancellationToken)
     {
@@ -451,6 +513,7 @@ internal sealed class RedisPrimary(
             {
                 DiagnoseIfDisconnected(connection);
             }
+
             return connection.GetDatabase();
         }
         catch (RedisConnectionException e)
@@ -461,16 +524,24 @@ internal sealed class RedisPrimary(
     }
 
     /// <summary>Waits before a failed command is retried.</summary>
-    /// <exception cref="RedisUnavailableException">The command was not applied, and <see cref="RetryTimeout"/> has expired.</exception>
+    /// <exception cref="RedisUnavailableException">
+    /// The command was not applied, and <see cref="RetryTimeout"/> has expired.
+    /// </exception>
     /// <exception cref="RedisOutcomeUnknownException">
     /// The command may have been applied. It is not repeatable, or <see cref="RetryTimeout"/> has expired.
     /// </exception>
-    private async Task WaitForRetryAsync(Exception failed, bool repeatable, long start, CancellationToken cancellationToken)
+    private async Task WaitForRetryAsync(
+        Exception failed,
+        bool repeatable,
+        long start,
+        CancellationToken cancellationToken)
     {
         var unknown = RedisFailure.Of(failed) == RedisFailureKind.Unknown;
         Route?.Observer.OnCommandFailed(start);
         ReportFailure(failed);
-        // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then take 5 s more.
+
+        // The client's own timeout of 5 s can expire slightly early, because its clock is coarse. A retry would then
+        // take 5 s more.
         var isOutOfTime = Clock.GetElapsedTime(start) + s_retryInterval >= RetryTimeout;
         if (unknown && (!repeatable || isOutOfTime))
         {
@@ -482,12 +553,13 @@ internal sealed class RedisPrimary(
             var cause = Source?.Refusal is null ? _diagnosis ?? failed : NoPrimary();
             throw new RedisUnavailableException(cause);
         }
+
         await Task.Delay(s_retryInterval, Clock, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the error. This method is
-    /// not used with Sentinels or in a cluster.
+    /// Checks for a TLS or authentication error if the connection is down, so that failed commands can report the
+    /// error. This method is not used with Sentinels or in a cluster.
     /// </summary>
     public void DiagnoseIfDisconnected(IConnectionMultiplexer connection)
     {
@@ -496,6 +568,7 @@ internal sealed class RedisPrimary(
             _diagnosis = null;
             return;
         }
+
         var now = Clock.GetTimestamp();
         var last = Volatile.Read(ref _diagnosedAt);
         var isDue = Clock.GetElapsedTime(last, now) >= s_diagnosisInterval;
@@ -511,7 +584,10 @@ internal sealed class RedisPrimary(
         }
     }
 
-    private async Task<DedicatedConnection> OpenOnceAsync(string purpose, TimeSpan longestReply, CancellationToken cancellationToken)
+    private async Task<DedicatedConnection> OpenOnceAsync(
+        string purpose,
+        TimeSpan longestReply,
+        CancellationToken cancellationToken)
     {
         var primary = EndPoint;
         var own = DedicatedOptions(primary, purpose, longestReply);
@@ -530,6 +606,7 @@ internal sealed class RedisPrimary(
         {
             own.Tunnel = new NodeTunnel(toPrimary.Source.Route, primary, toPrimary.Inner);
         }
+
         own.ServiceName = null;
         own.EndPoints.Clear();
         own.EndPoints.Add(primary);
@@ -539,11 +616,15 @@ internal sealed class RedisPrimary(
         own.AbortOnConnectFail = true;
         own.ConnectRetry = 1;
         own.BacklogPolicy = BacklogPolicy.FailFast;
-        // The client must not time out before the server replies. Otherwise, the entries in the late reply would count as delivered,
-        // although no consumer has received them.
+
+        // The client must not time out before the server replies. Otherwise, the entries in the late reply would count
+        // as delivered, although no consumer has received them.
         own.AsyncTimeout = (int)longestReply.TotalMilliseconds + Math.Max(own.AsyncTimeout, 2000);
-        // CLIENT UNBLOCK and CONFIG GET require this option, which the application may not have set for its own connection.
+
+        // CLIENT UNBLOCK and CONFIG GET require this option, which the application may not have set for its own
+        // connection.
         own.AllowAdmin = true;
+
         // An empty name disables the client's configuration channel, which would need a second socket.
         own.ConfigurationChannel = "";
         if (Source is not ClusterShard && own.DefaultDatabase is null or 0)
@@ -551,6 +632,7 @@ internal sealed class RedisPrimary(
             // Otherwise, the client would also send SELECT with each command that it has no method for, such as WAIT.
             own.CommandMap = s_withoutSelect;
         }
+
         return own;
     }
 }

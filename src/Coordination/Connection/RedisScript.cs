@@ -8,8 +8,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>A Lua script, from an embedded <c>.lua</c> file or from a string. Redis runs it atomically.</summary>
 /// <remarks>
-/// A line <c>--@include NAME</c> inserts the script <c>NAME.lua</c> of this library. For example, <c>--@include fencing</c> lets your own
-/// script check fencing tokens.
+/// A line <c>--@include NAME</c> inserts the script <c>NAME.lua</c> of this library. For example,
+/// <c>--@include fencing</c> lets your own script check fencing tokens.
 /// <para>
 /// The client sends the text of a script only once to each server. After that, it sends only the hash.
 /// </para>
@@ -36,38 +36,47 @@ public sealed partial class RedisScript
         Hash = Convert.ToHexStringLower(_hash);
     }
 
-    /// <summary>Gets the name that appears in errors and traces. For a file, this is the file name without its extension.</summary>
+    /// <summary>
+    /// Gets the name that appears in errors and traces. For a file, this is the file name without its extension.
+    /// </summary>
     public string Name { get; }
 
     /// <summary>Gets the Lua code that is sent to the server, with all includes inserted.</summary>
     public string Text { get; }
 
     /// <summary>
-    /// Gets a value indicating whether two runs with the same arguments have the same effect as one, and return equally valid results. If a
-    /// reply is lost, the library retries only repeatable scripts.
+    /// Gets a value indicating whether two runs with the same arguments have the same effect as one, and return equally
+    /// valid results. If a reply is lost, the library retries only repeatable scripts.
     /// </summary>
     public bool Repeatable { get; }
 
     /// <summary>
-    /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last key, and a fencing
-    /// token as the last argument. If the fence has recorded a higher token, the server returns the error <c>ASPIREREDIS_FENCED</c>.
+    /// Gets the same script with the check from <c>fence-first.lua</c>. The caller adds the key of a fence as the last
+    /// key, and a fencing token as the last argument. If the fence has recorded a higher token, the server returns the
+    /// error <c>ASPIREREDIS_FENCED</c>.
     /// </summary>
     internal RedisScript Fenced => _fenced ??= new(Name, Prepend(Include("fence-first"), EvenIfFull.Text), Repeatable);
 
     /// <summary>
-    /// Gets the same script with the flag <c>allow-oom</c>, so that it can write although Redis has reached <c>maxmemory</c>. Use it only
-    /// for work that frees memory.
+    /// Gets the same script with the flag <c>allow-oom</c>, so that it can write although Redis has reached
+    /// <c>maxmemory</c>. Use it only for work that frees memory.
     /// </summary>
-    /// <remarks>A server that accepts no writes, such as a replica, refuses this script even if it would only read.</remarks>
+    /// <remarks>
+    /// A server that accepts no writes, such as a replica, refuses this script even if it would only read.
+    /// </remarks>
     internal RedisScript EvenIfFull => _evenIfFull ??= WithFlag("allow-oom");
 
-    /// <summary>Gets the same script with the flag <c>no-writes</c>, so that it also runs on a server that accepts no writes.</summary>
+    /// <summary>
+    /// Gets the same script with the flag <c>no-writes</c>, so that it also runs on a server that accepts no writes.
+    /// </summary>
     internal RedisScript WithoutWrites => _withoutWrites ??= WithFlag("no-writes");
 
     /// <summary>Gets a value indicating whether the script declares that it does not write.</summary>
     internal bool IsReadOnly { get; }
 
-    /// <summary>Gets a value indicating whether the script may run in a standby region, because it only reads data.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the script may run in a standby region, because it only reads data.
+    /// </summary>
     internal bool IsForAnyRegion { get; private init; }
 
     /// <summary>Gets the SHA-1 hash that identifies the script on the server.</summary>
@@ -76,18 +85,23 @@ public sealed partial class RedisScript
     /// <summary>Loads the script <paramref name="name"/><c>.lua</c>.</summary>
     /// <remarks>The project must embed the script: <c>&lt;EmbeddedResource Include="**/*.lua" /&gt;</c>.</remarks>
     /// <typeparam name="TOwner">
-    /// A class in the same folder as the script. If several scripts have the same name, the one next to this class is loaded.
+    /// A class in the same folder as the script. If several scripts have the same name, the one next to this class is
+    /// loaded.
     /// </typeparam>
     /// <param name="name">The file name without <c>.lua</c>.</param>
     /// <param name="repeatable">The value of <see cref="Repeatable"/>. The default is false.</param>
     /// <exception cref="InvalidOperationException">
-    /// The script, or a script that it includes, is not embedded. Or several scripts have this name, and none of them is next to the class.
+    /// The script, or a script that it includes, is not embedded. Or several scripts have this name, and none of them
+    /// is next to the class.
     /// </exception>
-    public static RedisScript Load<TOwner>(string name, bool repeatable = false) => Load(typeof(TOwner), name, repeatable);
+    public static RedisScript Load<TOwner>(
+        string name,
+        bool repeatable = false) => Load(typeof(TOwner), name, repeatable);
 
     /// <inheritdoc cref="Load{TOwner}(string, bool)"/>
     /// <param name="owner">
-    /// A class in the same folder as the script. If several scripts have the same name, the one next to this class is loaded.
+    /// A class in the same folder as the script. If several scripts have the same name, the one next to this class is
+    /// loaded.
     /// </param>
     /// <param name="name">The file name without <c>.lua</c>.</param>
     /// <param name="repeatable">The value of <see cref="Repeatable"/>. The default is false.</param>
@@ -115,13 +129,17 @@ public sealed partial class RedisScript
     }
 
     /// <summary>Returns the script with code before and after it.</summary>
-    internal RedisScript Wrap(string before, string after) => new(Name, $"{Prepend(before, Text)}\n{after}", Repeatable);
+    internal RedisScript Wrap(string before, string after)
+        => new(Name, $"{Prepend(before, Text)}\n{after}", Repeatable);
 
-    /// <summary>Returns a copy of the script that may run in a standby region. The script must only read data.</summary>
+    /// <summary>
+    /// Returns a copy of the script that may run in a standby region. The script must only read data.
+    /// </summary>
     internal RedisScript ForAnyRegion() => new(Name, Text, Repeatable) { IsForAnyRegion = true };
 
     /// <summary>
-    /// Returns the script with the check from <paramref name="guard"/>, which makes a server in a standby region reject it.
+    /// Returns the script with the check from <paramref name="guard"/>, which makes a server in a standby region reject
+    /// it.
     /// </summary>
     internal RedisScript Guarded(IWriteGuard guard)
     {
@@ -143,37 +161,52 @@ public sealed partial class RedisScript
         return script.Insert(codeStart, $"{OneLine(text)} do end ");
     }
 
-    /// <summary>Sends the hash of the script (<c>EVALSHA</c>). Fails if the script is not in the server's script cache.</summary>
+    /// <summary>
+    /// Sends the hash of the script (<c>EVALSHA</c>). Fails if the script is not in the server's script cache.
+    /// </summary>
     internal Task<RedisResult> SendHashAsync(
-        IDatabase database, RedisKey[] keys, RedisValue[] arguments, CommandFlags flags = CommandFlags.None)
+        IDatabase database,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CommandFlags flags = CommandFlags.None)
         => database.ScriptEvaluateAsync(_hash, keys, arguments, flags);
 
-    /// <summary>Sends the text of the script (<c>EVAL</c>), which also adds the script to the server's script cache.</summary>
+    /// <summary>
+    /// Sends the text of the script (<c>EVAL</c>), which also adds the script to the server's script cache.
+    /// </summary>
     /// <remarks>
-    /// This method does not use the client's own method for scripts, which may send the script a second time, after commands that were sent
-    /// later.
+    /// This method does not use the client's own method for scripts, which may send the script a second time, after
+    /// commands that were sent later.
     /// </remarks>
     internal Task<RedisResult> SendTextAsync(
-        IDatabase database, RedisKey[] keys, RedisValue[] arguments, CommandFlags flags = CommandFlags.None)
+        IDatabase database,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        CommandFlags flags = CommandFlags.None)
     {
         List<object> command = [Text, keys.Length, .. keys, .. arguments];
         return database.ExecuteAsync("EVAL", command, flags);
     }
 
     /// <summary>Returns true if a script failed because it is not in the server's script cache.</summary>
-    internal static bool IsUnknown(Exception exception) => exception is RedisServerException { Kind: RedisErrorKind.NoScript };
+    internal static bool IsUnknown(Exception exception)
+        => exception is RedisServerException { Kind: RedisErrorKind.NoScript };
 
     private RedisScript WithFlag(string flag)
     {
         // Replace the first line instead of adding one, so that errors report the right line numbers.
-        var startsWithCode = !Text.StartsWith("#!", StringComparison.Ordinal) && !Text.StartsWith("-- ", StringComparison.Ordinal);
+        var startsWithCode = !Text.StartsWith("#!", StringComparison.Ordinal)
+            && !Text.StartsWith("-- ", StringComparison.Ordinal);
         var code = startsWithCode ? Text : Text.Split('\n', 2)[1];
         return new RedisScript(Name, $"#!lua flags={flag}\n{code}", Repeatable);
     }
 
-    private static string Expand(string text) => IncludeLine().Replace(text, line => OneLine(Include(line.Groups["name"].Value)));
+    private static string Expand(string text)
+        => IncludeLine().Replace(text, line => OneLine(Include(line.Groups["name"].Value)));
 
-    /// <summary>Joins the lines of the library's own code, so that errors name the lines of the application's script.</summary>
+    /// <summary>
+    /// Joins the lines of the library's own code, so that errors name the lines of the application's script.
+    /// </summary>
     private static string OneLine(string code) => CommentOrLineBreak().Replace(code, " ").Trim();
 
     private static string Include(string name) => Expand(Read(typeof(RedisScript), name));
@@ -187,8 +220,9 @@ public sealed partial class RedisScript
 
     private static string FindResource(Type owner, string name)
     {
-        // The name of a resource starts with the root namespace of the project, followed by the folder. The namespace of the class can
-        // differ: the project "my-api" has the root namespace "my_api", but its classes may have no namespace.
+        // The name of a resource starts with the root namespace of the project, followed by the folder. The namespace
+        // of the class can differ: the project "my-api" has the root namespace "my_api", but its classes may have no
+        // namespace.
         var found = Array.FindAll(
             owner.Assembly.GetManifestResourceNames(),
             resource => resource.EndsWith($".{name}.lua", StringComparison.Ordinal));

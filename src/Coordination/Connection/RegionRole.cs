@@ -1,7 +1,9 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>The role of this process's region, for services that need nothing else from the deployment.</summary>
-/// <param name="deployment">The Redis deployment, or null if the data is in memory. If null, the region is always active.</param>
+/// <param name="deployment">
+/// The Redis deployment, or null if the data is in memory. If null, the region is always active.
+/// </param>
 internal sealed class RegionRole(RedisDeployment? deployment)
 {
     /// <inheritdoc cref="RedisDeployment.IsStandby"/>

@@ -8,21 +8,23 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs a script. While a call is in progress, later calls are combined into groups, and each group is sent as a single command. This saves
-/// most of the client's work per call, and some of the server's.
+/// Runs a script. While a call is in progress, later calls are combined into groups, and each group is sent as a single
+/// command. This saves most of the client's work per call, and some of the server's.
 /// </summary>
 /// <remarks>
-/// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent together, in order of
-/// arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same slot are combined.
+/// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent
+/// together, in order of arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same
+/// slot are combined.
 /// <para>
-/// An error in one call fails only that call; see <call>each-call.lua</call>. If the reply to a group is lost, the group is retried only if the
-/// script is repeatable.
+/// An error in one call fails only that call; see <call>each-call.lua</call>. If the reply to a group is lost, the
+/// group is retried only if the script is repeatable.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
 /// <param name="script">
-/// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies, or just the reply
-/// if there is only one call. All calls must have the same number of keys and the same number of arguments.
+/// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies,
+/// or just the reply if there is only one call. All calls must have the same number of keys and the same number of
+/// arguments.
 /// </param>
 internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 {
@@ -51,6 +53,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             calls.Add(next);
         }
+
         if (calls.Count > 1 && (_needsOneSlot || calls[0].Deployment.IsCluster))
         {
             foreach (var sameSlot in calls.GroupBy(static call => KeySlot.Of(call.Keys[0])).ToList())
@@ -62,6 +65,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             _ = SendAsync(calls);
         }
+
         // Reset this only after sending the calls. Otherwise, later calls could overtake them.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty)
@@ -76,6 +80,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             return CallAloneAsync(deployment, keys, arguments);
         }
+
         var call = new Call(deployment, keys, arguments);
         _queue.Enqueue(call);
         Schedule();
@@ -95,7 +100,10 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<RedisResult> CallAloneAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
+    private async ValueTask<RedisResult> CallAloneAsync(
+        RedisDeployment deployment,
+        RedisKey[] keys,
+        RedisValue[] arguments)
     {
         try
         {
@@ -114,6 +122,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
             await SendAloneAsync(calls[0]).ConfigureAwait(false);
             return;
         }
+
         try
         {
             RedisKey[] keys = [.. calls.SelectMany(static call => call.Keys)];
@@ -124,7 +133,8 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
                 Complete(calls[i], replies[i]);
             }
         }
-        catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
+        catch (Exception e)
+            when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
             // The group was refused as a whole, for example because the user has no permission for one of its keys.
             _needsOneSlot |= e.HasCode("CROSSSLOT");
@@ -153,6 +163,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
             _ = SendAloneAsync(call);
             return;
         }
+
         Interlocked.Decrement(ref _pendingCalls);
         if (error is null)
         {
@@ -177,7 +188,8 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         }
     }
 
-    private sealed class Call(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments) : IValueTaskSource<RedisResult>
+    private sealed class Call(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
+        : IValueTaskSource<RedisResult>
     {
         // Without this, one caller's code would run before the other callers get their replies.
         public ManualResetValueTaskSourceCore<RedisResult> Completion = new() { RunContinuationsAsynchronously = true };
@@ -192,7 +204,11 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 
         public ValueTaskSourceStatus GetStatus(short token) => Completion.GetStatus(token);
 
-        public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags)
+        public void OnCompleted(
+            Action<object?> continuation,
+            object? state,
+            short token,
+            ValueTaskSourceOnCompletedFlags flags)
             => Completion.OnCompleted(continuation, state, token, flags);
     }
 }

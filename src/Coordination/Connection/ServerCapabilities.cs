@@ -2,7 +2,9 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The commands that a server offers. Managed services leave some out; see docs/managed-redis.md. Immutable.</summary>
+/// <summary>
+/// The commands that a server offers. Managed services leave some out; see docs/managed-redis.md. Immutable.
+/// </summary>
 /// <param name="HasRole">Whether the server has <c>ROLE</c>, which lists the replicas.</param>
 /// <param name="HasWait">Whether the server has <c>WAIT</c>, which durable writes need.</param>
 /// <param name="StreamsError">The error with which the server rejects <c>XADD</c>; null if it has streams.</param>
@@ -30,7 +32,9 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? St
         try
         {
             await primary
-                .RunAsync(database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster), repeatable: true)
+                .RunAsync(
+                    database => database.ExecuteAsync(command, arguments, CommandFlags.DemandMaster),
+                    repeatable: true)
                 .AsReadAsync()
                 .ConfigureAwait(false);
             return null;
@@ -41,8 +45,8 @@ internal sealed record ServerCapabilities(bool HasRole, bool HasWait, string? St
         }
     }
 
-    // The "unknown command" error differs between vendors, so match the other errors. A forbidden command counts as available, so that
-    // writes report the missing permission instead of silently becoming less durable.
+    // The "unknown command" error differs between vendors, so match the other errors. A forbidden command counts as
+    // available, so that writes report the missing permission instead of silently becoming less durable.
     private static bool ProvesThatCommandExists(Exception error)
         => error is RedisServerException { Kind: RedisErrorKind.NoPermission }
             || error.Message.Contains("number of arguments", StringComparison.Ordinal)

@@ -5,7 +5,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Reports when the subscriptions of a connection are active again after an interruption. Messages may have been lost in the meantime.
+/// Reports when the subscriptions of a connection are active again after an interruption. Messages may have been lost
+/// in the meantime.
 /// </summary>
 internal sealed class SubscriptionWatch : IDisposable
 {
@@ -37,13 +38,15 @@ internal sealed class SubscriptionWatch : IDisposable
     {
         try
         {
-            // The client resubscribes before it sends this command, so the subscriptions are active when the reply arrives.
+            // The client resubscribes before it sends this command, so the subscriptions are active when the reply
+            // arrives.
             await _connection.GetSubscriber().PingAsync(CommandFlags.DemandMaster).ConfigureAwait(false);
         }
         catch (Exception e)
         {
             _logger.LogDebug(e, "Could not confirm that the subscriptions are active again.");
         }
+
         _onRestored();
     }
 }

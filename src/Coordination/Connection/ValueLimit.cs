@@ -3,8 +3,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Rejects values that are longer than the server accepts. Otherwise, the server would close the connection when it receives such a value,
-/// and the commands of all other callers would fail too.
+/// Rejects values that are longer than the server accepts. Otherwise, the server would close the connection when it
+/// receives such a value, and the commands of all other callers would fail too.
 /// </summary>
 internal static class ValueLimit
 {
@@ -16,15 +16,21 @@ internal static class ValueLimit
 
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>Checks the arguments of a script or command. The server is asked for its limit only if one of them is long.</summary>
+    /// <summary>
+    /// Checks the arguments of a script or command. The server is asked for its limit only if one of them is long.
+    /// </summary>
     /// <exception cref="RedisServerException">An argument is too long.</exception>
-    public static async ValueTask CheckAsync(RedisPrimary primary, RedisValue[] arguments, CancellationToken cancellationToken)
+    public static async ValueTask CheckAsync(
+        RedisPrimary primary,
+        RedisValue[] arguments,
+        CancellationToken cancellationToken)
     {
         var longest = 0L;
         foreach (var argument in arguments)
         {
             longest = Math.Max(longest, argument.Length());
         }
+
         if (longest <= LowestMax)
         {
             return;

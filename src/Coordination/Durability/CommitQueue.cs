@@ -6,7 +6,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Sends the durable writes of one shard in groups, in the order of arrival. While one group waits for the replicas, the next one forms.
+/// Sends the durable writes of one shard in groups, in the order of arrival. While one group waits for the replicas,
+/// the next one forms.
 /// </summary>
 internal sealed class CommitQueue : IAsyncDisposable
 {
@@ -24,17 +25,25 @@ internal sealed class CommitQueue : IAsyncDisposable
 
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
-    /// <param name="stopped">The token that is cancelled before <see cref="DisposeAsync"/> is called, so that queued writes fail.</param>
-    /// <param name="queueOf">A function that returns the queue of the shard that now contains a key; null without a cluster.</param>
+    /// <param name="stopped">
+    /// The token that is cancelled before <see cref="DisposeAsync"/> is called, so that queued writes fail.
+    /// </param>
+    /// <param name="queueOf">
+    /// A function that returns the queue of the shard that now contains a key; null without a cluster.
+    /// </param>
     public CommitQueue(
-        RedisPrimary primary, DurableWriterOptions options, CancellationToken stopped, Func<RedisKey, CommitQueue>? queueOf = null)
+        RedisPrimary primary,
+        DurableWriterOptions options,
+        CancellationToken stopped,
+        Func<RedisKey, CommitQueue>? queueOf = null)
     {
         _primary = primary;
         _options = options;
         _stopped = stopped;
         _queueOf = queueOf;
-        // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously, so an idle
-        // queue sends a write on the caller's thread.
+
+        // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously,
+        // so an idle queue sends a write on the caller's thread.
         _queue = Channel.CreateBounded<DurableWrite>(new BoundedChannelOptions(options.MaxBatch * 16)
         {
             SingleReader = true,
@@ -44,7 +53,8 @@ internal sealed class CommitQueue : IAsyncDisposable
     }
 
     /// <summary>
-    /// Adds a write to the queue, and waits if the queue is full. <see cref="DurableWrite.Completion"/> provides the result.
+    /// Adds a write to the queue, and waits if the queue is full. <see cref="DurableWrite.Completion"/> provides the
+    /// result.
     /// </summary>
     public async ValueTask AddAsync(DurableWrite write, CancellationToken cancellationToken)
     {
@@ -127,6 +137,7 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             return false;
         }
+
         _ = other.AddAsync(write, CancellationToken.None).AsTask();
         return true;
     }
@@ -139,10 +150,13 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             return;
         }
+
         try
         {
             var connection = await ConnectAsync(_options.RetryTimeout - _group[0].Age).ConfigureAwait(false);
-            // Connecting can take as long as a failover or a switchover, and callers may have cancelled in the meantime.
+
+            // Connecting can take as long as a failover or a switchover, and callers may have cancelled in the
+            // meantime.
             _group.RemoveAll(static write => write.IsCancelled);
             await RefuseUnsupportedAsync(connection).ConfigureAwait(false);
             if (_group.Count == 0)
@@ -160,9 +174,11 @@ internal sealed class CommitQueue : IAsyncDisposable
         catch (Exception e) when (!_stopped.IsCancellationRequested)
         {
             _primary.ReportFailure(e);
+
             // The group has not been sent yet.
             _group.RemoveAll(write => write.TryFail(e, _primary.Route, _options.RetryTimeout));
         }
+
         await DisconnectAsync().ConfigureAwait(false);
     }
 
@@ -172,18 +188,26 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             await gate.WaitAsync(_stopped).ConfigureAwait(false);
         }
-        // The shared connection notices a new primary first. The old primary would refuse the writes, or accept them and lose them later.
+
+        // The shared connection notices a new primary first. The old primary would refuse the writes, or accept them
+        // and lose them later.
         if (_connection is not null && !_connection.Node.Equals(_primary.EndPoint))
         {
             await DisconnectAsync().ConfigureAwait(false);
         }
+
         if (_connection is null)
         {
             var capabilities = await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false);
-            var opened = await _primary.OpenDedicatedAsync("durable-writer", 2 * _options.AcknowledgeTimeout, timeout, _stopped)
+            var opened = await _primary.OpenDedicatedAsync(
+                "durable-writer",
+                2 * _options.AcknowledgeTimeout,
+                timeout,
+                _stopped)
                 .ConfigureAwait(false);
             _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, capabilities.HasRole));
         }
+
         return _connection;
     }
 
@@ -197,8 +221,8 @@ internal sealed class CommitQueue : IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the policy for a primary. A new connection to the same primary keeps the policy. The policy remembers replicas that have
-    /// disconnected from the primary, because one of them may have been promoted.
+    /// Returns the policy for a primary. A new connection to the same primary keeps the policy. The policy remembers
+    /// replicas that have disconnected from the primary, because one of them may have been promoted.
     /// </summary>
     private ReplicaAckPolicy AckPolicyOf(EndPoint node, bool hasRole)
     {
@@ -206,12 +230,15 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             _ackPolicy = new ReplicaAckPolicy(_primary.Source, node, _primary.Clock) { HasRole = hasRole };
         }
+
         // Another server may now use this address.
         _ackPolicy.Invalidate();
         return _ackPolicy;
     }
 
-    /// <summary>Makes writes at level <see cref="Durability.Fsync"/> fail if the server does not support this level.</summary>
+    /// <summary>
+    /// Makes writes at level <see cref="Durability.Fsync"/> fail if the server does not support this level.
+    /// </summary>
     private async ValueTask RefuseUnsupportedAsync(CommitConnection connection)
     {
         if (_group.Exists(NeedsFsync) && await connection.MissingForFsyncAsync().ConfigureAwait(false) is { } missing)

@@ -5,15 +5,18 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Sends a group of writes on one connection, followed by a single <c>WAIT</c> command. A write succeeds if the primary has applied it and
-/// <c>WAIT</c> reports enough replicas.
+/// Sends a group of writes on one connection, followed by a single <c>WAIT</c> command. A write succeeds if the primary
+/// has applied it and <c>WAIT</c> reports enough replicas.
 /// </summary>
 /// <param name="primary">The primary that receives the writes.</param>
 /// <param name="connection">The connection to the primary.</param>
 /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
 /// <param name="writes">The writes.</param>
 internal sealed class CommitRound(
-    RedisPrimary primary, CommitConnection connection, DurableWriterOptions options, List<DurableWrite> writes)
+    RedisPrimary primary,
+    CommitConnection connection,
+    DurableWriterOptions options,
+    List<DurableWrite> writes)
 {
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
 
@@ -29,8 +32,11 @@ internal sealed class CommitRound(
         {
             replies[i] = writes[i].SendHashAsync(connection.Dedicated);
         }
+
         var required = RequiredReplicas();
-        // Query the replicas before WAIT. A replica may be in sync before the Sentinels know it, and they could promote it soon.
+
+        // Query the replicas before WAIT. A replica may be in sync before the Sentinels know it, and they could promote
+        // it soon.
         var role = connection.AckPolicy.NeedsRefresh ? connection.RefreshReplicasAsync() : null;
         try
         {
@@ -50,14 +56,15 @@ internal sealed class CommitRound(
     {
         if (writes.Exists(static write => write.WasRefused))
         {
-            // If the server refuses these writes again, WAIT would have nothing to wait for, and would block the connection until its
-            // timeout.
+            // If the server refuses these writes again, WAIT would have nothing to wait for, and would block the
+            // connection until its timeout.
             await ResendUnknownAsync(replies).ConfigureAwait(false);
             if (!await AnyAppliedAsync(replies).ConfigureAwait(false))
             {
                 return await CompleteAsync(replies, default, isFree: true).ConfigureAwait(false);
             }
         }
+
         // WAIT covers all earlier writes on the same connection.
         var acknowledging = WaitAsync(required);
         await Task.WhenAll((Task[])replies).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -67,7 +74,8 @@ internal sealed class CommitRound(
             resent = await ResendUnknownAsync(replies).ConfigureAwait(false);
             if (!await AnyAppliedAsync(replies).ConfigureAwait(false))
             {
-                // No write was applied, so the replicas have nothing to acknowledge. The connection can be reused when WAIT has ended.
+                // No write was applied, so the replicas have nothing to acknowledge. The connection can be reused when
+                // WAIT has ended.
                 var isUsable = await CompleteAsync(replies, default).ConfigureAwait(false);
                 if (!isUsable)
                 {
@@ -78,6 +86,7 @@ internal sealed class CommitRound(
                 return unused.Failure is null;
             }
         }
+
         var acknowledgement = await acknowledging.ConfigureAwait(false);
         if (acknowledgement.IsEnough || resent)
         {
@@ -90,12 +99,14 @@ internal sealed class CommitRound(
                 // A Sentinel has reported a change since the writes were sent.
                 await connection.RefreshReplicasAsync().ConfigureAwait(false);
             }
+
             required = Math.Max(RequiredReplicas(), acknowledgement.Required);
             if (resent || required > acknowledgement.Required)
             {
                 acknowledgement = await WaitAsync(required).ConfigureAwait(false);
             }
         }
+
         if (acknowledgement.IsEnough && (_inherits || connection.AckPolicy.HasExcludedReplicas))
         {
             // The reply to ROLE covers the writes only if none was sent again after it.
@@ -107,21 +118,24 @@ internal sealed class CommitRound(
 
             acknowledgement = await VerifyReplicasAsync(acknowledgement, afterWrites?.Offset).ConfigureAwait(false);
         }
+
         if (!acknowledgement.IsEnough)
         {
             connection.AckPolicy.Invalidate();
         }
+
         return await CompleteAsync(replies, acknowledgement).ConfigureAwait(false);
     }
 
     private int RequiredReplicas() => Math.Max(options.Replicas, connection.AckPolicy.PromotableReplicas);
 
-    private Task<Acknowledgement> WaitAsync(int required) => connection.WaitAsync(required, options.AcknowledgeTimeout, _fsync);
+    private Task<Acknowledgement> WaitAsync(int required)
+        => connection.WaitAsync(required, options.AcknowledgeTimeout, _fsync);
 
     /// <summary>
-    /// Asks the primary which replicas have the writes. The reply to <c>WAIT</c> is not sufficient if it may include replicas that are
-    /// never promoted. <c>WAIT</c> also ignores writes from other connections, such as those that the old primary received before a
-    /// switchover.
+    /// Asks the primary which replicas have the writes. The reply to <c>WAIT</c> is not sufficient if it may include
+    /// replicas that are never promoted. <c>WAIT</c> also ignores writes from other connections, such as those that the
+    /// old primary received before a switchover.
     /// </summary>
     /// <param name="acknowledgement">The reply to <c>WAIT</c>.</param>
     /// <param name="written">The primary's replication offset after the writes; null if it is not known.</param>
@@ -139,14 +153,16 @@ internal sealed class CommitRound(
             {
                 return acknowledgement;
             }
+
             if (primary.Clock.GetElapsedTime(start) > options.AcknowledgeTimeout)
             {
                 return new Acknowledgement(Math.Max(required, 1), count, OnDisk: false);
             }
-            // WAIT makes the replicas report their offsets immediately instead of once a second. However, it returns without doing so if
-            // enough replicas are already known to have the writes. Therefore, ask for one replica more. Since Redis 7.2, WAIT also
-            // ignores writes from other connections, and can still return too early. Therefore, all later calls ask for more replicas than
-            // there are.
+
+            // WAIT makes the replicas report their offsets immediately instead of once a second. However, it returns
+            // without doing so if enough replicas are already known to have the writes. Therefore, ask for one replica
+            // more. Since Redis 7.2, WAIT also ignores writes from other connections, and can still return too early.
+            // Therefore, all later calls ask for more replicas than there are.
             var known = role?.Replicas.Count(replica => !isFirst || replica.Offset >= written) ?? 0;
             var more = await connection.WaitAsync(known + 1, s_pollInterval, fsync: false).ConfigureAwait(false);
             if (more.Failure is not null)
@@ -176,12 +192,13 @@ internal sealed class CommitRound(
                 }
             }
         }
+
         return resent;
     }
 
     /// <summary>
-    /// Returns true if the primary has applied, or may have applied, at least one write. Completes the failed writes that cannot be
-    /// retried.
+    /// Returns true if the primary has applied, or may have applied, at least one write. Completes the failed writes
+    /// that cannot be retried.
     /// </summary>
     private async Task<bool> AnyAppliedAsync(Task<RedisResult>[] replies)
     {
@@ -203,30 +220,39 @@ internal sealed class CommitRound(
                 any |= RedisFailure.Of(e) == RedisFailureKind.Unknown;
             }
         }
+
         return any;
     }
 
     /// <param name="replies">The replies to the writes.</param>
     /// <param name="acknowledgement">The acknowledgement for the writes that were applied.</param>
-    /// <param name="isFree">true if no <c>WAIT</c> is in progress. The connection can then be reused after a refused write.</param>
-    private async Task<bool> CompleteAsync(Task<RedisResult>[] replies, Acknowledgement acknowledgement, bool isFree = false)
+    /// <param name="isFree">
+    /// true if no <c>WAIT</c> is in progress. The connection can then be reused after a refused write.
+    /// </param>
+    private async Task<bool> CompleteAsync(
+        Task<RedisResult>[] replies,
+        Acknowledgement acknowledgement,
+        bool isFree = false)
     {
         var usable = acknowledgement.Failure is null;
         var successor = await FindSuccessorAsync(acknowledgement).ConfigureAwait(false);
         var retries = new List<DurableWrite>();
         for (var i = 0; i < replies.Length; i++)
         {
-            // Exclude writes at level Fsync. The new primary cannot tell whether writes from another connection are on disk.
+            // Exclude writes at level Fsync. The new primary cannot tell whether writes from another connection are on
+            // disk.
             if (successor is not null && replies[i].IsCompletedSuccessfully && writes[i].Durability != Durability.Fsync)
             {
                 writes[i].Inherited = (successor, await replies[i].ConfigureAwait(false));
                 retries.Add(writes[i]);
                 continue;
             }
+
             var failure = await CompleteAsync(writes[i], replies[i], acknowledgement).ConfigureAwait(false);
             if (failure is not null)
             {
                 primary.ReportFailure(failure);
+
                 // If only the slot has moved, the connection can be reused.
                 usable &= RedisFailure.Of(failure) == RedisFailureKind.Final
                     || (isFree && failure is RedisServerException)
@@ -237,18 +263,19 @@ internal sealed class CommitRound(
                 }
             }
         }
+
         writes.Clear();
         writes.AddRange(retries);
         return usable;
     }
 
     /// <summary>
-    /// After a planned switchover of a shard, returns the new primary if it is certain to have all writes from this one. Otherwise,
-    /// returns null.
+    /// After a planned switchover of a shard, returns the new primary if it is certain to have all writes from this
+    /// one. Otherwise, returns null.
     /// </summary>
     /// <remarks>
-    /// During a switchover, a primary does not request acknowledgements from its replicas. Its <c>WAIT</c> ends when it is demoted. In
-    /// Valkey 9, <c>WAIT</c> continues until it times out or the connection is closed.
+    /// During a switchover, a primary does not request acknowledgements from its replicas. Its <c>WAIT</c> ends when it
+    /// is demoted. In Valkey 9, <c>WAIT</c> continues until it times out or the connection is closed.
     /// </remarks>
     private async Task<EndPoint?> FindSuccessorAsync(Acknowledgement acknowledgement)
     {
@@ -267,8 +294,13 @@ internal sealed class CommitRound(
         return await shard.FindSuccessorAsync(connection.Node, options.AcknowledgeTimeout).ConfigureAwait(false);
     }
 
-    /// <summary>Completes a write if its outcome is known. Otherwise, returns the exception from the failed attempt.</summary>
-    private async ValueTask<Exception?> CompleteAsync(DurableWrite write, Task<RedisResult> reply, Acknowledgement acknowledgement)
+    /// <summary>
+    /// Completes a write if its outcome is known. Otherwise, returns the exception from the failed attempt.
+    /// </summary>
+    private async ValueTask<Exception?> CompleteAsync(
+        DurableWrite write,
+        Task<RedisResult> reply,
+        Acknowledgement acknowledgement)
     {
         RedisResult result;
         try
@@ -279,17 +311,20 @@ internal sealed class CommitRound(
         {
             return e;
         }
+
         if (acknowledgement.Failure is { } failure)
         {
             var unknown = new RedisOutcomeUnknownException(failure);
             var isRejected = failure is RedisServerException && RedisFailure.Of(failure) == RedisFailureKind.Final;
             if (!isRejected)
             {
-                // The connection was lost or the node was demoted during WAIT. The primary applied the write, but a failover may lose it.
+                // The connection was lost or the node was demoted during WAIT. The primary applied the write, but a
+                // failover may lose it.
                 return unknown;
             }
 
-            // The server rejected WAIT itself, for example because a permission is missing. A retry would only repeat the write.
+            // The server rejected WAIT itself, for example because a permission is missing. A retry would only repeat
+            // the write.
             write.Fail(unknown);
         }
         else if (acknowledgement.IsEnough && (acknowledgement.OnDisk || write.Durability != Durability.Fsync))
@@ -298,16 +333,22 @@ internal sealed class CommitRound(
         }
         else
         {
-            write.Fail(new NotDurableException(acknowledgement.Required, acknowledgement.Replicas, options.AcknowledgeTimeout, result));
+            write.Fail(
+                new NotDurableException(
+                    acknowledgement.Required,
+                    acknowledgement.Replicas,
+                    options.AcknowledgeTimeout,
+                    result));
         }
+
         return null;
     }
 }
 
 /// <summary>
-/// A connection of a <see cref="CommitQueue"/>, and the state of its server. Other commands must not use it, because <c>WAIT</c> blocks
-/// it. <c>WAIT</c> covers only earlier writes on the same connection, so writes are retried as a group, not individually as in <see
-/// cref="RedisDeployment"/>.
+/// A connection of a <see cref="CommitQueue"/>, and the state of its server. Other commands must not use it, because
+/// <c>WAIT</c> blocks it. <c>WAIT</c> covers only earlier writes on the same connection, so writes are retried as a
+/// group, not individually as in <see cref="RedisDeployment"/>.
 /// </summary>
 internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAckPolicy ackPolicy) : IAsyncDisposable
 {
@@ -320,11 +361,14 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
     /// <summary>Gets the policy that determines which replicas must acknowledge the writes.</summary>
     public ReplicaAckPolicy AckPolicy => ackPolicy;
 
-    /// <summary>Asks the primary for its replicas. Returns null if the server does not answer or is no longer the primary.</summary>
+    /// <summary>
+    /// Asks the primary for its replicas. Returns null if the server does not answer or is no longer the primary.
+    /// </summary>
     public Task<PrimaryRole?> RefreshReplicasAsync() => ackPolicy.RefreshAsync(connection.Database);
 
     /// <summary>
-    /// Waits until the replicas have the writes. If <paramref name="fsync"/> is true, also waits until the writes are on disk.
+    /// Waits until the replicas have the writes. If <paramref name="fsync"/> is true, also waits until the writes are
+    /// on disk.
     /// </summary>
     public async Task<Acknowledgement> WaitAsync(int required, TimeSpan timeout, bool fsync)
     {
@@ -335,7 +379,8 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
             var isOnDisk = false;
             if (fsync)
             {
-                var synced = await connection.Database.ExecuteAsync("WAITAOF", 1, required, milliseconds).ConfigureAwait(false);
+                var synced = await connection.Database.ExecuteAsync("WAITAOF", 1, required, milliseconds)
+                    .ConfigureAwait(false);
                 isOnDisk = (long)synced[0] >= 1 && (long)synced[1] >= required;
             }
 
@@ -348,8 +393,11 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
         }
     }
 
-    /// <summary>Returns the reason why the server does not support <see cref="Durability.Fsync"/>; null if it does.</summary>
-    public Task<string?> MissingForFsyncAsync() => _missing ??= DurabilitySupport.MissingForFsyncAsync(connection.Database);
+    /// <summary>
+    /// Returns the reason why the server does not support <see cref="Durability.Fsync"/>; null if it does.
+    /// </summary>
+    public Task<string?> MissingForFsyncAsync()
+        => _missing ??= DurabilitySupport.MissingForFsyncAsync(connection.Database);
 
     public ValueTask DisposeAsync() => connection.DisposeAsync();
 }
@@ -357,7 +405,9 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
 /// <summary>The reply to <c>WAIT</c> and <c>WAITAOF</c>.</summary>
 /// <param name="Required">The number of replicas that had to acknowledge the writes.</param>
 /// <param name="Replicas">The number of replicas that acknowledged them.</param>
-/// <param name="OnDisk">true if enough servers have the writes on disk; false if not, or if this was not requested.</param>
+/// <param name="OnDisk">
+/// true if enough servers have the writes on disk; false if not, or if this was not requested.
+/// </param>
 /// <param name="Failure">The exception if there is no reply; otherwise, null.</param>
 internal readonly record struct Acknowledgement(int Required, long Replicas, bool OnDisk, Exception? Failure = null)
 {

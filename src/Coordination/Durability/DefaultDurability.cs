@@ -6,8 +6,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Chooses the durability for callers that specify none: the configured level, or else <see cref="Durability.Replica"/> if the deployment
-/// has replicas. Safe for concurrent use.
+/// Chooses the durability for callers that specify none: the configured level, or else <see cref="Durability.Replica"/>
+/// if the deployment has replicas. Safe for concurrent use.
 /// </summary>
 internal sealed class DefaultDurability(RedisDeployment deployment, Durability? configured = null)
 {
@@ -32,12 +32,14 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             return level;
         }
+
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
         var primary = deployment.PrimaryOf(key);
         if (_hasReplicas || primary.Follower is not null)
         {
             return Durability.Replica;
         }
+
         if (!_checks.TryGetValue(primary, out var last)
             || last.Check.IsFaulted
             || primary.Clock.GetElapsedTime(last.At) > s_checkInterval)
@@ -45,6 +47,7 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
             last = (CheckAsync(primary), primary.Clock.GetTimestamp());
             _checks[primary] = last;
         }
+
         await last.Check.WaitAsync(cancellationToken).ConfigureAwait(false);
         return _hasReplicas ? Durability.Replica : Durability.Memory;
     }
@@ -56,11 +59,14 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         {
             return;
         }
-        var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync().ConfigureAwait(false);
+
+        var (_, info) = await primary.InfoAsync("replication", CancellationToken.None).AsReadAsync()
+            .ConfigureAwait(false);
         var replicas = ReplicationInfo.Parse(info).InSync;
         var hasReplicas = replicas.Count > 0;
 
-        // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT blocks all callers.
+        // Redis Enterprise always lists this replica, so only WAIT shows whether there is one. Ask once, because WAIT
+        // blocks all callers.
         if (replicas is [{ Node: IPEndPoint listed }] && listed.Address.Equals(IPAddress.Any))
         {
             hasReplicas = await _hiddenReplicaChecks.GetOrAdd(primary, HasHiddenReplicaAsync).ConfigureAwait(false);
@@ -77,7 +83,9 @@ internal sealed class DefaultDurability(RedisDeployment deployment, Durability? 
         try
         {
             var acknowledgements = await primary
-                .RunAsync(database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster), repeatable: true)
+                .RunAsync(
+                    database => database.ExecuteAsync("WAIT", [1, 1000], CommandFlags.DemandMaster),
+                    repeatable: true)
                 .AsReadAsync()
                 .ConfigureAwait(false);
             return (long)acknowledgements > 0;

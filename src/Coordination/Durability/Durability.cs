@@ -9,34 +9,41 @@ public enum Durability
     Memory = 0,
 
     /// <summary>
-    /// At least one replica has the write too. With Sentinels or in a cluster, every replica that could be promoted must have it. The
-    /// write survives a failover.
+    /// At least one replica has the write too. With Sentinels or in a cluster, every replica that could be promoted
+    /// must have it. The write survives a failover.
     /// </summary>
     Replica = 1,
 
     /// <summary>
-    /// The primary and the replicas that <see cref="Replica"/> requires have written the data to disk. The write survives a power failure
-    /// of all servers. Requires Redis 7.2 or later with <c>appendonly yes</c> and <c>appendfsync always</c>. Otherwise, the call throws
-    /// <see cref="DurabilityNotSupportedException"/> and writes nothing.
+    /// The primary and the replicas that <see cref="Replica"/> requires have written the data to disk. The write
+    /// survives a power failure of all servers. Requires Redis 7.2 or later with <c>appendonly yes</c> and
+    /// <c>appendfsync always</c>. Otherwise, the call throws <see cref="DurabilityNotSupportedException"/> and writes
+    /// nothing.
     /// </summary>
     Fsync = 2,
 
     /// <summary>
-    /// The replicas that <see cref="Replica"/> requires have the write, and so does a server in the standby region. The write survives the
-    /// loss of the active region. Each write needs an additional round trip between the regions, and fails while the standby region is
-    /// unavailable. Without regions, the call throws <see cref="DurabilityNotSupportedException"/> and writes nothing.
+    /// The replicas that <see cref="Replica"/> requires have the write, and so does a server in the standby region. The
+    /// write survives the loss of the active region. Each write needs an additional round trip between the regions, and
+    /// fails while the standby region is unavailable. Without regions, the call throws
+    /// <see cref="DurabilityNotSupportedException"/> and writes nothing.
     /// </summary>
     Region = 3,
 }
 
-/// <summary>The exception that is thrown when the servers do not support the requested level of durability. Nothing was written.</summary>
+/// <summary>
+/// The exception that is thrown when the servers do not support the requested level of durability. Nothing was written.
+/// </summary>
 public sealed class DurabilityNotSupportedException : CoordinationException
 {
     /// <summary>Initializes a new instance of the <see cref="DurabilityNotSupportedException"/> class.</summary>
     /// <param name="durability">The requested level.</param>
     /// <param name="reason">The reason why the servers do not support the level.</param>
     public DurabilityNotSupportedException(Durability durability, string reason)
-        : base(WriteOutcome.NotApplied, FailureCause.Caller, $"Durability level {durability} is not supported: {reason}")
+        : base(
+            WriteOutcome.NotApplied,
+            FailureCause.Caller,
+            $"Durability level {durability} is not supported: {reason}")
         => Durability = durability;
 
     /// <summary>Gets the requested level.</summary>
@@ -44,8 +51,8 @@ public sealed class DurabilityNotSupportedException : CoordinationException
 }
 
 /// <summary>
-/// The exception that is thrown when the primary applied a write, but too few replicas acknowledged it in time. A failover can lose the
-/// write. Retry it if it can safely run twice, or check later whether it still exists.
+/// The exception that is thrown when the primary applied a write, but too few replicas acknowledged it in time. A
+/// failover can lose the write. Retry it if it can safely run twice, or check later whether it still exists.
 /// </summary>
 public sealed class NotDurableException : CoordinationException
 {
@@ -55,7 +62,9 @@ public sealed class NotDurableException : CoordinationException
     /// <param name="timeout">The time within which the replicas had to acknowledge the write.</param>
     /// <param name="result">The result of the write on the primary.</param>
     public NotDurableException(int required, long acknowledged, TimeSpan timeout, RedisResult result)
-        : base(WriteOutcome.NotDurable, FailureCause.Outage,
+        : base(
+            WriteOutcome.NotDurable,
+            FailureCause.Outage,
             $"{acknowledged} of {required} replicas acknowledged the write within {timeout.TotalMilliseconds:0} ms.")
     {
         Required = required;

@@ -8,13 +8,19 @@ namespace AspireRedis.Coordination;
 
 /// <summary>A write in a <see cref="CommitQueue"/>, and the result for its caller.</summary>
 internal sealed class DurableWrite(
-    RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, Activity? span, TimeProvider clock,
+    RedisScript script,
+    RedisKey[] keys,
+    RedisValue[] arguments,
+    Durability durability,
+    Activity? span,
+    TimeProvider clock,
     CancellationToken cancellationToken)
 {
     private readonly long _start = clock.GetTimestamp();
 
     // Callers continue on the thread pool, so that they cannot delay the thread that sends the writes.
-    private readonly TaskCompletionSource<RedisResult> _completion = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<RedisResult> _completion
+        = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private bool _mayBeApplied;
 
     public Durability Durability => durability;
@@ -23,21 +29,24 @@ internal sealed class DurableWrite(
     public RedisKey Key => keys[0];
 
     /// <summary>
-    /// Gets a value indicating whether a server refused an earlier attempt. If so, the next attempt sends <c>WAIT</c> only after the write
-    /// has succeeded.
+    /// Gets a value indicating whether a server refused an earlier attempt. If so, the next attempt sends <c>WAIT</c>
+    /// only after the write has succeeded.
     /// </summary>
     public bool WasRefused { get; private set; }
 
     /// <summary>
-    /// Gets or sets the address of the new primary and the result of the write. This is set if the old primary applied the write just
-    /// before a planned switchover. The new primary has the write too, but its replicas must still acknowledge it.
+    /// Gets or sets the address of the new primary and the result of the write. This is set if the old primary applied
+    /// the write just before a planned switchover. The new primary has the write too, but its replicas must still
+    /// acknowledge it.
     /// </summary>
     public (EndPoint Node, RedisResult Result)? Inherited { get; set; }
 
     /// <summary>Gets the time since the caller requested the write.</summary>
     public TimeSpan Age => clock.GetElapsedTime(_start);
 
-    /// <summary>Gets a value indicating whether the caller has stopped waiting. Such a write must not be sent.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the caller has stopped waiting. Such a write must not be sent.
+    /// </summary>
     public bool IsCancelled => cancellationToken.IsCancellationRequested;
 
     /// <summary>Gets the result of the script, which is available when the write has been acknowledged.</summary>
@@ -52,11 +61,16 @@ internal sealed class DurableWrite(
             {
                 return Task.FromResult(inherited.Result);
             }
+
             // The new primary has been replaced too. It is not known whether the next one has the write.
             Inherited = null;
-            var cause = new RedisConnectionException(ConnectionFailureType.SocketClosed, CommandFlags.None, "The primary has changed twice.");
+            var cause = new RedisConnectionException(
+                ConnectionFailureType.SocketClosed,
+                CommandFlags.None,
+                "The primary has changed twice.");
             return Task.FromException<RedisResult>(new RedisOutcomeUnknownException(cause));
         }
+
         try
         {
             return script.SendHashAsync(connection.Database, keys, arguments);
@@ -86,12 +100,15 @@ internal sealed class DurableWrite(
     public void Fail(Exception exception)
     {
         exception = PermissionDenied.Explain(exception, script.Name, script.Text, keys[0]) ?? exception;
+
         // A write that a new primary has inherited was applied by the old one.
         var isUnknown = (_mayBeApplied || Inherited is not null) && RedisFailure.ImpliesNotApplied(exception);
         _completion.TrySetException(isUnknown ? new RedisOutcomeUnknownException(exception) : exception);
     }
 
-    /// <summary>Completes the write with an exception after a failed attempt, unless the write can be retried.</summary>
+    /// <summary>
+    /// Completes the write with an exception after a failed attempt, unless the write can be retried.
+    /// </summary>
     /// <returns>false if the write must be retried.</returns>
     public bool TryFail(Exception exception, PrimaryRoute? route, TimeSpan retryFor)
     {
@@ -101,6 +118,7 @@ internal sealed class DurableWrite(
             Fail(exception);
             return true;
         }
+
         route?.Observer.OnCommandFailed(_start);
         _mayBeApplied |= kind == RedisFailureKind.Unknown;
         WasRefused |= exception is RedisServerException || RedisFailure.IsOnOtherNode(exception);
@@ -108,6 +126,7 @@ internal sealed class DurableWrite(
         {
             return false;
         }
+
         Fail(exception switch
         {
             RedisOutcomeUnknownException or RedisUnavailableException => exception,

@@ -6,23 +6,27 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs scripts, and returns their results when the replicas have the writes too. See <see cref="Durability"/> for the levels.
+/// Runs scripts, and returns their results when the replicas have the writes too. See <see cref="Durability"/> for the
+/// levels.
 /// </summary>
 /// <remarks>
 /// <para>
-/// Safe for concurrent use. Concurrent writes share a connection and a <c>WAIT</c> command, which reduces the cost of each write.
+/// Safe for concurrent use. Concurrent writes share a connection and a <c>WAIT</c> command, which reduces the cost of
+/// each write.
 /// </para>
 /// <para>
-/// If a failover interrupts a write, the writer retries it on the new primary for up to <see cref="DurableWriterOptions.RetryTimeout"/>. A
-/// write that may already have been applied is retried only if its script is <see cref="RedisScript.Repeatable"/>.
+/// If a failover interrupts a write, the writer retries it on the new primary for up to
+/// <see cref="DurableWriterOptions.RetryTimeout"/>. A write that may already have been applied is retried only if its
+/// script is <see cref="RedisScript.Repeatable"/>.
 /// </para>
 /// <para>
-/// When a replica fails, writes throw <see cref="NotDurableException"/> until the other servers notice the failure. This takes about a
-/// second longer than the Sentinel setting <c>down-after-milliseconds</c>, or <c>cluster-node-timeout</c> in a cluster.
+/// When a replica fails, writes throw <see cref="NotDurableException"/> until the other servers notice the failure.
+/// This takes about a second longer than the Sentinel setting <c>down-after-milliseconds</c>, or
+/// <c>cluster-node-timeout</c> in a cluster.
 /// </para>
 /// <para>
-/// Redis replication is not a consensus protocol. A write is lost if all servers that have it fail and another replica is promoted. See
-/// https://redis.io/docs/latest/commands/wait/.
+/// Redis replication is not a consensus protocol. A write is lost if all servers that have it fail and another replica
+/// is promoted. See https://redis.io/docs/latest/commands/wait/.
 /// </para>
 /// </remarks>
 internal sealed class DurableWriter : IAsyncDisposable
@@ -34,7 +38,9 @@ internal sealed class DurableWriter : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly CancellationToken _stopped;
 
-    /// <summary>Initializes a new instance of the <see cref="DurableWriter"/> class. It connects when it is first used.</summary>
+    /// <summary>
+    /// Initializes a new instance of the <see cref="DurableWriter"/> class. It connects when it is first used.
+    /// </summary>
     /// <param name="deployment">The deployment that receives the writes.</param>
     /// <param name="options">The options.</param>
     /// <exception cref="ArgumentOutOfRangeException">An option is out of range.</exception>
@@ -52,7 +58,9 @@ internal sealed class DurableWriter : IAsyncDisposable
 
     internal TimeSpan RetryTimeout => _options.RetryTimeout;
 
-    /// <summary>Runs a script, and returns its result when the write has reached the requested level of durability.</summary>
+    /// <summary>
+    /// Runs a script, and returns its result when the write has reached the requested level of durability.
+    /// </summary>
     /// <param name="script">The script.</param>
     /// <param name="keys">The keys of the script. There must be at least one.</param>
     /// <param name="arguments">The arguments of the script.</param>
@@ -60,39 +68,65 @@ internal sealed class DurableWriter : IAsyncDisposable
     /// <param name="cancellationToken">
     /// The token to monitor for cancellation requests. A write that was already sent may still be applied.
     /// </param>
-    /// <exception cref="NotDurableException">The write was applied, but too few replicas acknowledged it in time.</exception>
-    /// <exception cref="DurabilityNotSupportedException">The servers do not support this level. The write was not applied.</exception>
+    /// <exception cref="NotDurableException">
+    /// The write was applied, but too few replicas acknowledged it in time.
+    /// </exception>
+    /// <exception cref="DurabilityNotSupportedException">
+    /// The servers do not support this level. The write was not applied.
+    /// </exception>
     /// <exception cref="RedisServerException">The script raised an error.</exception>
-    /// <exception cref="RedisUnavailableException">No primary accepted the write in time. The write was not applied.</exception>
+    /// <exception cref="RedisUnavailableException">
+    /// No primary accepted the write in time. The write was not applied.
+    /// </exception>
     /// <exception cref="RedisOutcomeUnknownException">
     /// The reply was lost. The write may have been applied, and a failover may have lost it since.
     /// </exception>
     /// <exception cref="RegionNotActiveException">Another region is active. The write was not applied.</exception>
-    /// <exception cref="OperationCanceledException">The call was cancelled. A write that was already sent may still be applied.</exception>
+    /// <exception cref="OperationCanceledException">
+    /// The call was cancelled. A write that was already sent may still be applied.
+    /// </exception>
     /// <exception cref="ObjectDisposedException">The writer has been disposed.</exception>
     public async Task<RedisResult> EvaluateAsync(
-        RedisScript script, RedisKey[] keys, RedisValue[] arguments, Durability durability, CancellationToken cancellationToken)
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        Durability durability,
+        CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(script);
         ArgumentNullException.ThrowIfNull(arguments);
         ObjectDisposedException.ThrowIf(_stopped.IsCancellationRequested, this);
+
         if (durability == Durability.Memory)
         {
             return await _deployment.EvaluateAsync(script, keys, arguments, cancellationToken).ConfigureAwait(false);
         }
+
         var primary = _deployment.PrimaryOf(keys);
         return await primary
-            .TraceAsync(script.Name, span => CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken))
+            .TraceAsync(
+                script.Name,
+                span => CommitAsync(primary, script, keys, arguments, durability, span, cancellationToken))
             .ConfigureAwait(false);
     }
 
-    private async ValueTask<RedisResult> CommitAsync(RedisPrimary primary, RedisScript script, RedisKey[] keys, RedisValue[] arguments,
-        Durability durability, Activity? span, CancellationToken cancellationToken)
+    private async ValueTask<RedisResult> CommitAsync(
+        RedisPrimary primary,
+        RedisScript script,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        Durability durability,
+        Activity? span,
+        CancellationToken cancellationToken)
     {
         if (durability is < Durability.Memory or > Durability.Region)
         {
-            throw new ArgumentOutOfRangeException(nameof(durability), durability, "This level of durability does not exist.");
+            throw new ArgumentOutOfRangeException(
+                nameof(durability),
+                durability,
+                "This level of durability does not exist.");
         }
+
         if (primary.Follower is null)
         {
             await _deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
@@ -103,6 +137,7 @@ internal sealed class DurableWriter : IAsyncDisposable
                 throw new DurabilityNotSupportedException(durability, ServerCapabilities.NoWait);
             }
         }
+
         var queue = QueueOf(primary);
         var guard = primary.Guard;
         try
@@ -115,22 +150,33 @@ internal sealed class DurableWriter : IAsyncDisposable
             }
 
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
-            var write = new DurableWrite(primary.Guarded(script), keys, arguments, durability, span, primary.Clock, cancellationToken);
+            var write = new DurableWrite(
+                primary.Guarded(script),
+                keys,
+                arguments,
+                durability,
+                span,
+                primary.Clock,
+                cancellationToken);
             await queue.AddAsync(write, cancellationToken).ConfigureAwait(false);
             RedisResult result;
+
             // A write cannot be recalled after it was sent. Cancellation only ends the caller's wait.
             using (cancellationToken.UnsafeRegister(static state => ((DurableWrite)state!).Cancel(), write))
             {
                 result = await write.Completion.ConfigureAwait(false);
             }
+
             if (standby is not null && !await standby.WaitAsync(cancellationToken).ConfigureAwait(false))
             {
                 throw new NotDurableException(1, 0, _options.AcknowledgeTimeout, result);
             }
+
             if (guard is not null)
             {
                 await guard.ConfirmAsync(epoch, cancellationToken).ConfigureAwait(false);
             }
+
             return result;
         }
         catch (Exception e) when (guard?.Translate(e) is { } refused)
@@ -161,7 +207,9 @@ internal sealed class DurableWriter : IAsyncDisposable
             ?? throw new DurabilityNotSupportedException(Durability.Region, "two regions must be configured.");
 
     /// <exception cref="DurabilityNotSupportedException">No standby region is configured.</exception>
-    /// <exception cref="RedisUnavailableException">The standby region is unavailable. The write was not applied.</exception>
+    /// <exception cref="RedisUnavailableException">
+    /// The standby region is unavailable. The write was not applied.
+    /// </exception>
     private async Task<IStandbyAcknowledger> StandbyAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var standby = _standbys.GetOrAdd(primary, CreateStandby);
@@ -176,15 +224,18 @@ internal sealed class DurableWriter : IAsyncDisposable
         {
             return;
         }
+
         await _stopping.CancelAsync().ConfigureAwait(false);
         foreach (var queue in _queues.Values)
         {
             await queue.DisposeAsync().ConfigureAwait(false);
         }
+
         foreach (var standby in _standbys.Values)
         {
             await standby.DisposeAsync().ConfigureAwait(false);
         }
+
         _stopping.Dispose();
     }
 }

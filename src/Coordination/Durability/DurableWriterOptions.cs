@@ -6,8 +6,8 @@ namespace AspireRedis.Coordination;
 public sealed class DurableWriterOptions
 {
     /// <summary>
-    /// Gets or sets the minimum number of replicas that must acknowledge a write. The default is 1. With Sentinels or in a cluster, every
-    /// replica that could be promoted must acknowledge the write too.
+    /// Gets or sets the minimum number of replicas that must acknowledge a write. The default is 1. With Sentinels or
+    /// in a cluster, every replica that could be promoted must acknowledge the write too.
     /// </summary>
     public int Replicas { get; set; } = 1;
 
@@ -16,14 +16,15 @@ public sealed class DurableWriterOptions
     public TimeSpan AcknowledgeTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Gets or sets the maximum time for retries while no primary is available. The default is 5 s, which covers a failover if
-    /// <c>down-after-milliseconds</c> is 2000. Zero disables retries, and the maximum is 30 days.
-    /// A write that is still queued after this time plus <see cref="AcknowledgeTimeout"/> fails without being sent.
+    /// Gets or sets the maximum time for retries while no primary is available. The default is 5 s, which covers a
+    /// failover if <c>down-after-milliseconds</c> is 2000. Zero disables retries, and the maximum is 30 days. A write
+    /// that is still queued after this time plus <see cref="AcknowledgeTimeout"/> fails without being sent.
     /// </summary>
     public TimeSpan RetryTimeout { get; set; } = RedisPrimary.DefaultRetryTimeout;
 
     /// <summary>
-    /// Gets or sets the maximum number of writes that share one <c>WAIT</c> command. The default is 256, and the maximum is 10,000.
+    /// Gets or sets the maximum number of writes that share one <c>WAIT</c> command. The default is 256, and the
+    /// maximum is 10,000.
     /// </summary>
     public int MaxBatch { get; set; } = 256;
 

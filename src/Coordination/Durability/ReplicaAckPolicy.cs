@@ -5,29 +5,32 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Determines how many replicas must acknowledge the writes to one primary: all that could be promoted. docs/decisions.md explains the
-/// reason. Safe for concurrent use.
+/// Determines how many replicas must acknowledge the writes to one primary: all that could be promoted.
+/// docs/decisions.md explains the reason. Safe for concurrent use.
 /// </summary>
 /// <param name="follower">
-/// The source that knows the replicas: the Sentinels or the cluster nodes; null behind one address, where each connected
-/// replica could be promoted.
+/// The source that knows the replicas: the Sentinels or the cluster nodes; null behind one address, where each
+/// connected replica could be promoted.
 /// </param>
 /// <param name="node">The address of the primary.</param>
 internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, TimeProvider clock)
 {
-    // The time for which a reply to ROLE is valid. Sentinel checks its state every 100 ms, and never discovers and promotes a replica in
-    // the same check.
+    // The time for which a reply to ROLE is valid. Sentinel checks its state every 100 ms, and never discovers and
+    // promotes a replica in the same check.
     private static readonly TimeSpan s_roleLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly Lock _lock = new();
-    // The replicas in the replies to ROLE, by name. Each value is the time until which the replica's last reply is valid. Replicas that
-    // have disconnected stay in this dictionary, because one of them may have been promoted.
+
+    // The replicas in the replies to ROLE, by name. Each value is the time until which the replica's last reply is
+    // valid. Replicas that have disconnected stay in this dictionary, because one of them may have been promoted.
     private readonly Dictionary<string, long> _seen = new(StringComparer.Ordinal);
     private long _refreshedAt;
     private PromotableCount _promotable;
     private int _connected;
 
-    /// <summary>Gets a value indicating whether the server has <c>ROLE</c>. Otherwise, its replicas cannot be counted.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the server has <c>ROLE</c>. Otherwise, its replicas cannot be counted.
+    /// </summary>
     public bool HasRole { get; init; } = true;
 
     /// <summary>Gets the address of the primary.</summary>
@@ -46,8 +49,8 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     }
 
     /// <summary>
-    /// Gets a value indicating whether some replicas are never promoted. <c>WAIT</c> counts them too, so its result alone is not
-    /// sufficient.
+    /// Gets a value indicating whether some replicas are never promoted. <c>WAIT</c> counts them too, so its result
+    /// alone is not sufficient.
     /// </summary>
     public bool HasExcludedReplicas
     {
@@ -61,9 +64,10 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     }
 
     /// <summary>
-    /// Gets a value indicating whether the primary must be asked for its replicas (<c>ROLE</c>). This is necessary if the last reply is
-    /// too old, or if a Sentinel lists a replica that the reply did not contain. It is always necessary if some replicas are never
-    /// promoted, because only <c>ROLE</c> shows which replicas have acknowledged the writes.
+    /// Gets a value indicating whether the primary must be asked for its replicas (<c>ROLE</c>). This is necessary if
+    /// the last reply is too old, or if a Sentinel lists a replica that the reply did not contain. It is always
+    /// necessary if some replicas are never promoted, because only <c>ROLE</c> shows which replicas have acknowledged
+    /// the writes.
     /// </summary>
     public bool NeedsRefresh
     {
@@ -76,14 +80,16 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
                     return false;
                 }
 
-                return IsStale() || clock.GetElapsedTime(_refreshedAt) > s_roleLifetime || Count().Excluded is { Count: > 0 };
+                return IsStale()
+                    || clock.GetElapsedTime(_refreshedAt) > s_roleLifetime
+                    || Count().Excluded is { Count: > 0 };
             }
         }
     }
 
     /// <summary>
-    /// Gets a value indicating whether the last reply to <c>ROLE</c> is outdated regardless of its age. This is the case if a Sentinel has
-    /// reported another replica since, or if the primary did not answer.
+    /// Gets a value indicating whether the last reply to <c>ROLE</c> is outdated regardless of its age. This is the
+    /// case if a Sentinel has reported another replica since, or if the primary did not answer.
     /// </summary>
     public bool HasChanged
     {
@@ -96,7 +102,9 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
         }
     }
 
-    /// <summary>Returns how many of the replicas that could be promoted have acknowledged all writes up to an offset.</summary>
+    /// <summary>
+    /// Returns how many of the replicas that could be promoted have acknowledged all writes up to an offset.
+    /// </summary>
     /// <param name="role">The primary's reply.</param>
     /// <param name="offset">The offset in the replication stream.</param>
     public int CountAcknowledged(PrimaryRole role, long offset)
@@ -122,8 +130,10 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
             Invalidate();
             return null;
         }
+
         var replicas = ((RedisResult[])answer[2]!).Select(replica => ($"{replica[0]}:{replica[1]}", (long)replica[2]));
         var answered = new PrimaryRole(Offset: (long)answer[1], [.. replicas]);
+
         // Until this reply expires, count these replicas even if a Sentinel reports one of them as disconnected.
         var until = clock.GetTimestamp() + (long)(s_roleLifetime.TotalSeconds * clock.TimestampFrequency);
         lock (_lock)
@@ -132,15 +142,18 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
             {
                 _seen[name] = until;
             }
+
             _promotable = default;
             _refreshedAt = sentAt;
             _connected = answered.Replicas.Count;
         }
+
         return answered;
     }
 
     /// <summary>
-    /// Discards the last reply to <c>ROLE</c>, for example if too few replicas acknowledged a write. The stored replicas still count.
+    /// Discards the last reply to <c>ROLE</c>, for example if too few replicas acknowledged a write. The stored
+    /// replicas still count.
     /// </summary>
     public void Invalidate()
     {
@@ -153,7 +166,8 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     private bool IsStale() => HasRole && follower is not null && (_refreshedAt == 0 || !Count().IsComplete);
 
     /// <summary>
-    /// Returns the replicas that could be promoted. The result is cached until a Sentinel reports a change, because every write needs it.
+    /// Returns the replicas that could be promoted. The result is cached until a Sentinel reports a change, because
+    /// every write needs it.
     /// </summary>
     private PromotableCount Count()
     {

@@ -8,8 +8,8 @@ namespace AspireRedis.Coordination;
 /// <summary>Calculates the occurrences of a cron expression in a time zone. Immutable.</summary>
 /// <remarks>
 /// Cronos sees only wall-clock times. Its own handling of zones relies on <see cref="TimeZoneInfo.IsInvalidTime"/> and
-/// <see cref="TimeZoneInfo.IsAmbiguousTime(DateTime)"/>. For Dublin and Casablanca, version 0.13 then skips an hour, or returns a next
-/// occurrence that is in the past. This class needs only UTC offsets.
+/// <see cref="TimeZoneInfo.IsAmbiguousTime(DateTime)"/>. For Dublin and Casablanca, version 0.13 then skips an hour, or
+/// returns a next occurrence that is in the past. This class needs only UTC offsets.
 /// </remarks>
 internal sealed class CronSchedule
 {
@@ -19,7 +19,9 @@ internal sealed class CronSchedule
 
     /// <param name="cron">The cron expression.</param>
     /// <param name="timeZone">The id of the time zone.</param>
-    /// <param name="jobId">The text that selects the values for <c>H</c>, so that all instances select the same ones.</param>
+    /// <param name="jobId">
+    /// The text that selects the values for <c>H</c>, so that all instances select the same ones.
+    /// </param>
     /// <exception cref="ArgumentException">The expression is empty, or the time zone is unknown.</exception>
     /// <exception cref="FormatException">The expression is invalid.</exception>
     public CronSchedule(string cron, string timeZone, string jobId)
@@ -42,7 +44,9 @@ internal sealed class CronSchedule
     public DateTimeOffset InZone(DateTimeOffset time) => TimeZoneInfo.ConvertTime(time, _zone);
 
     /// <summary>Returns the first occurrence after a time; null if there is none.</summary>
-    /// <remarks>A time that the clock skips occurs right after the change. A repeated time occurs twice only for an interval.</remarks>
+    /// <remarks>
+    /// A time that the clock skips occurs right after the change. A repeated time occurs twice only for an interval.
+    /// </remarks>
     public DateTimeOffset? Next(DateTimeOffset after)
     {
         var now = after.UtcDateTime;
@@ -76,6 +80,7 @@ internal sealed class CronSchedule
                 until = middle;
             }
         }
+
         return latest;
     }
 
@@ -127,7 +132,9 @@ internal sealed class CronSchedule
         return null;
     }
 
-    /// <summary>If the clock is about to go back, returns the first occurrence of an interval after that change.</summary>
+    /// <summary>
+    /// If the clock is about to go back, returns the first occurrence of an interval after that change.
+    /// </summary>
     private DateTime? NextAfterClockGoesBack(DateTime now, TimeSpan offset)
     {
         var laterOffset = _zone.GetUtcOffset(now.AddDays(1));
@@ -159,7 +166,10 @@ internal sealed class CronSchedule
         return ChangeAfter(wall - offsetAfter);
     }
 
-    /// <summary>Returns the next change of the offset, which the caller knows to be within a day. Offsets change at full minutes.</summary>
+    /// <summary>
+    /// Returns the next change of the offset, which the caller knows to be within a day. Offsets change at full
+    /// minutes.
+    /// </summary>
     private DateTime ChangeAfter(DateTime utc)
     {
         var offset = _zone.GetUtcOffset(utc);

@@ -4,13 +4,17 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The current problems of jobs and leader services. Each one has a log entry and a metric, and degrades the health.</summary>
+/// <summary>
+/// The current problems of jobs and leader services. Each one has a log entry and a metric, and degrades the health.
+/// </summary>
 internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
 {
     private static readonly TimeSpan s_cancellationTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly UpDownCounter<long> s_count = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.job.alarms", "{alarm}", "Current problems of recurring jobs and leader services, such as overdue or stuck runs.");
+        "redis.job.alarms",
+        "{alarm}",
+        "Current problems of recurring jobs and leader services, such as overdue or stuck runs.");
 
     private readonly ConcurrentDictionary<Alarm, string> _raised = new();
     private readonly ILogger _logger = logger;
@@ -22,7 +26,9 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
     /// <param name="level">The level of the log entry.</param>
     public Alarm Create(string name, LogLevel level) => new(this, name, level);
 
-    /// <summary>Waits until work has ended, and raises an alarm while it still runs 10 s after its cancellation. Never throws.</summary>
+    /// <summary>
+    /// Waits until work has ended, and raises an alarm while it still runs 10 s after its cancellation. Never throws.
+    /// </summary>
     public async Task WatchAsync(Task work, string name, string subject, CancellationToken cancellation)
     {
         await work.WaitAsync(cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -65,6 +71,7 @@ internal sealed class JobAlarms(TimeProvider clock, ILogger<JobAlarms> logger)
 
         public void Dispose() => Clear();
 
-        private void Count(int change) => s_count.Add(change, new KeyValuePair<string, object?>("redis.job.name", name));
+        private void Count(int change)
+            => s_count.Add(change, new KeyValuePair<string, object?>("redis.job.name", name));
     }
 }

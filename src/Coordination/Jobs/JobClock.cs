@@ -4,7 +4,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The clock by which recurring jobs start. All instances must share it.</summary>
 /// <remarks>
-/// With their own clocks, an instance that is a day ahead would record an occurrence of tomorrow, and the job would not run until then.
+/// With their own clocks, an instance that is a day ahead would record an occurrence of tomorrow, and the job would not
+/// run until then.
 /// </remarks>
 internal interface IJobClock
 {
@@ -17,7 +18,10 @@ internal sealed class RedisJobClock(RedisDeployment deployment) : IJobClock
     public async Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
     {
         var time = await deployment.RunAsync(
-            HashTag.Default, database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster), repeatable: true, cancellationToken)
+            HashTag.Default,
+            database => database.ExecuteAsync("TIME", [], CommandFlags.DemandMaster),
+            repeatable: true,
+            cancellationToken)
             .AsReadAsync().ConfigureAwait(false);
         return DateTimeOffset.FromUnixTimeMilliseconds(((long)time[0] * 1000) + ((long)time[1] / 1000));
     }

@@ -7,9 +7,16 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Runs one attempt of a job: acquires its lease, records the start, calls the job, and records the outcome.</summary>
+/// <summary>
+/// Runs one attempt of a job: acquires its lease, records the start, calls the job, and records the outcome.
+/// </summary>
 internal sealed class JobRunner(
-    JobStore store, ILeaseProvider leases, JobAlarms alarms, IServiceScopeFactory scopes, TimeProvider clock, ILogger<JobRunner> logger)
+    JobStore store,
+    ILeaseProvider leases,
+    JobAlarms alarms,
+    IServiceScopeFactory scopes,
+    TimeProvider clock,
+    ILogger<JobRunner> logger)
 {
     private const int MaxErrorLength = 500;
 
@@ -17,7 +24,8 @@ internal sealed class JobRunner(
     private static readonly TimeSpan s_errorDelay = TimeSpan.FromSeconds(10);
 
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
-        "redis.job.run.duration", "Duration of the runs of recurring jobs, by outcome.");
+        "redis.job.run.duration",
+        "Duration of the runs of recurring jobs, by outcome.");
 
     private readonly Guid _instance = Guid.NewGuid();
 
@@ -54,7 +62,8 @@ internal sealed class JobRunner(
     }
 
     /// <summary>Returns true for the name of a lease that <see cref="RunAsync"/> acquires.</summary>
-    public static bool IsLeaseOfRun(string name) => name.StartsWith($"job:{HashTag.Default}:", StringComparison.Ordinal);
+    public static bool IsLeaseOfRun(string name)
+        => name.StartsWith($"job:{HashTag.Default}:", StringComparison.Ordinal);
 
     private static string? MessageOf(Exception? error)
     {
@@ -79,7 +88,9 @@ internal sealed class JobRunner(
             .SetTag("redis.job.next_run", state.NextRun()?.ToString("O"));
     }
 
-    /// <summary>Decides the outcome. The tokens count more than the exception, because a cancelled job may return normally.</summary>
+    /// <summary>
+    /// Decides the outcome. The tokens count more than the exception, because a cancelled job may return normally.
+    /// </summary>
     private static RunEnd Classify(
         Attempt attempt,
         ILease lease,
@@ -142,7 +153,8 @@ internal sealed class JobRunner(
 
     private Task<ILease?> TryAcquireAsync(Attempt attempt)
     {
-        // The hash tag comes first and the suffix last, so that any argument results in a valid name in the default partition.
+        // The hash tag comes first and the suffix last, so that any argument results in a valid name in the default
+        // partition.
         var name = $"job:{HashTag.Default}:{attempt.Id}:run";
         var options = attempt.Job.Options.Lease with
         {
@@ -154,7 +166,10 @@ internal sealed class JobRunner(
     }
 
     /// <summary>Returns the job if an attempt has started; otherwise, null.</summary>
-    /// <remarks>Waits for the replicas as long as it takes. If a failover lost the start, the occurrence could run on two instances.</remarks>
+    /// <remarks>
+    /// Waits for the replicas as long as it takes. If a failover lost the start, the occurrence could run on two
+    /// instances.
+    /// </remarks>
     private async Task<RecurringJobState?> RecordStartAsync(Attempt attempt, ILease lease)
     {
         try
@@ -200,12 +215,16 @@ internal sealed class JobRunner(
         var job = attempt.Job;
         var start = clock.GetTimestamp();
         using var timeLimit = new CancellationTokenSource(job.Options.TimeLimit, clock);
-        using var ending = CancellationTokenSource.CreateLinkedTokenSource(timeLimit.Token, lease.LostToken, attempt.Abort);
+        using var ending = CancellationTokenSource.CreateLinkedTokenSource(
+            timeLimit.Token,
+            lease.LostToken,
+            attempt.Abort);
         using var ended = new CancellationTokenSource();
         var keepAlive = KeepAliveAsync(attempt, lease, ending, ended.Token);
         using var activity = StartActivity(state, job.Name);
 
-        // Run the job on another thread. Otherwise, a job that blocks its thread could not be reported for ignoring cancellation.
+        // Run the job on another thread. Otherwise, a job that blocks its thread could not be reported for ignoring
+        // cancellation.
         var run = Background.Start(() => Task.Run(CallAndClassifyAsync, CancellationToken.None));
         await alarms.WatchAsync(run, job.Name, $"The job {attempt.Id}", ending.Token).ConfigureAwait(false);
         var end = await run.ConfigureAwait(false);

@@ -2,10 +2,18 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Starts the due jobs with one name, and raises their alarms. Every instance does this, and a lease decides each race.</summary>
+/// <summary>
+/// Starts the due jobs with one name, and raises their alarms. Every instance does this, and a lease decides each race.
+/// </summary>
 internal sealed class JobScheduler(
-    JobDefinition job, JobStore store, JobRunner runner, JobAlarms alarms, IJobClock jobClock, RegionRole region,
-    TimeProvider clock, ILogger<JobScheduler> logger)
+    JobDefinition job,
+    JobStore store,
+    JobRunner runner,
+    JobAlarms alarms,
+    IJobClock jobClock,
+    RegionRole region,
+    TimeProvider clock,
+    ILogger<JobScheduler> logger)
 {
     private const int MaxNamedInAlarm = 3;
 
@@ -104,7 +112,9 @@ internal sealed class JobScheduler(
             .Min();
     }
 
-    /// <summary>Returns false if another class uses the name of the job. This instance then leaves the job to that class.</summary>
+    /// <summary>
+    /// Returns false if another class uses the name of the job. This instance then leaves the job to that class.
+    /// </summary>
     private async Task<bool> DeclareAsync(DateTimeOffset now, JobAlarms.Alarm conflict, CancellationToken stopping)
     {
         var storedClass = await store.DeclareAsync(job, _isStarting, now, stopping).ConfigureAwait(false);

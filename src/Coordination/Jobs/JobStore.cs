@@ -6,11 +6,17 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Reads and changes the records of jobs, and reports the occurrences that a change has dropped.</summary>
 /// <remarks>
-/// Each job name has three indexes: all its jobs, the times at which they are due, and the times at which they are overdue. An idle
-/// instance reads only the beginning of the last two, so its cost does not depend on the number of jobs.
+/// Each job name has three indexes: all its jobs, the times at which they are due, and the times at which they are
+/// overdue. An idle instance reads only the beginning of the last two, so its cost does not depend on the number of
+/// jobs.
 /// </remarks>
 internal sealed class JobStore(
-    IRedisStore store, IStorage storage, IMarkStore marks, RecordTypes records, IJobClock clock, IEnumerable<JobDefinition> jobs,
+    IRedisStore store,
+    IStorage storage,
+    IMarkStore marks,
+    RecordTypes records,
+    IJobClock clock,
+    IEnumerable<JobDefinition> jobs,
     ILogger<JobStore> logger)
 {
     public const string Due = "due";
@@ -19,19 +25,29 @@ internal sealed class JobStore(
     private const int PageSize = 100;
 
     private static readonly Counter<long> s_dropped = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.job.dropped", "{report}", "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
+        "redis.job.dropped",
+        "{report}",
+        "Occurrences of recurring jobs that were given up, and series of skipped occurrences.");
 
-    private delegate Task<RecurringJobState?> JobChange(IRedisTransaction tx, RecurringJobState? state, DateTimeOffset now);
+    private delegate Task<RecurringJobState?> JobChange(
+        IRedisTransaction tx,
+        RecurringJobState? state,
+        DateTimeOffset now);
 
     public IReadOnlyList<JobDefinition> Jobs { get; } = [.. jobs];
 
-    /// <summary>Gets the interval at which an idle instance checks each job name. It grows so that the total cost is constant.</summary>
+    /// <summary>
+    /// Gets the interval at which an idle instance checks each job name. It grows so that the total cost is constant.
+    /// </summary>
     public TimeSpan IdleInterval => RecurringJobState.CheckInterval * Jobs.Count;
 
     public Task<RecurringJobState?> GetAsync(string id, CancellationToken cancellationToken)
         => store.GetAsync<RecurringJobState>(id, cancellationToken);
 
-    public async Task<Page<RecurringJobStatus>> ListAsync(string name, string? cursor, CancellationToken cancellationToken)
+    public async Task<Page<RecurringJobStatus>> ListAsync(
+        string name,
+        string? cursor,
+        CancellationToken cancellationToken)
     {
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
         var entries = await storage
@@ -49,9 +65,14 @@ internal sealed class JobStore(
         => records.Of<RecurringJobState>().IndexKeyOf($"{name}:{index}", HashTag.Default);
 
     /// <summary>
-    /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not read the records.
+    /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not
+    /// read the records.
     /// </summary>
-    public async Task<ScheduledJob[]> FirstAsync(string name, string index, int count, CancellationToken cancellationToken)
+    public async Task<ScheduledJob[]> FirstAsync(
+        string name,
+        string index,
+        int count,
+        CancellationToken cancellationToken)
     {
         var entries = await storage
             .ListAsync(IndexKeyOf(name, index), null, count, descending: false, cancellationToken)
@@ -63,12 +84,17 @@ internal sealed class JobStore(
 
     /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
     /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>
-    public async Task<string?> DeclareAsync(JobDefinition job, bool isStarting, DateTimeOffset now, CancellationToken cancellationToken)
+    public async Task<string?> DeclareAsync(
+        JobDefinition job,
+        bool isStarting,
+        DateTimeOffset now,
+        CancellationToken cancellationToken)
     {
         var stored = await store.GetAsync<RecurringJobDeclaration>(job.Name, cancellationToken).ConfigureAwait(false);
         if (isStarting || NeedsRenewal(stored, job, now))
         {
-            await CommitAsync(job, job.Name, ReplaceAsync, WithoutReplicas(job), cancellationToken).ConfigureAwait(false);
+            await CommitAsync(job, job.Name, ReplaceAsync, WithoutReplicas(job), cancellationToken)
+                .ConfigureAwait(false);
         }
 
         return stored?.ExpiresAt >= now ? stored.Class : null;
@@ -90,7 +116,12 @@ internal sealed class JobStore(
         }
     }
 
-    public Task SetAsync(JobDefinition job, string argument, string cron, string timeZone, CancellationToken cancellationToken)
+    public Task SetAsync(
+        JobDefinition job,
+        string argument,
+        string cron,
+        string timeZone,
+        CancellationToken cancellationToken)
     {
         var id = RecurringJobState.IdOf(job.Name, argument);
         return CommitAsync(job, id, ScheduleAsync, new TransactionOptions(), cancellationToken);
@@ -102,7 +133,9 @@ internal sealed class JobStore(
     /// <summary>Changes a job if it exists.</summary>
     /// <param name="job">The definition of the job.</param>
     /// <param name="id">The id of the job.</param>
-    /// <param name="change">Receives the job and the current time; null to remove the job. It may be called several times.</param>
+    /// <param name="change">
+    /// Receives the job and the current time; null to remove the job. It may be called several times.
+    /// </param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the job existed; otherwise, false.</returns>
     public async Task<bool> ChangeAsync(
@@ -115,7 +148,9 @@ internal sealed class JobStore(
         return result.Existed;
     }
 
-    /// <summary>Records the start of an attempt under its lease, and returns the job; null if no attempt is due.</summary>
+    /// <summary>
+    /// Records the start of an attempt under its lease, and returns the job; null if no attempt is due.
+    /// </summary>
     public async Task<RecurringJobState?> TryStartAsync(JobDefinition job, string id, ILease lease, Guid instance)
     {
         var token = lease.FencingToken;
@@ -130,12 +165,16 @@ internal sealed class JobStore(
         return hasStarted ? result.State : null;
     }
 
-    /// <summary>Records the end of an attempt, even if its lease is lost. Returns false if the job was removed.</summary>
+    /// <summary>
+    /// Records the end of an attempt, even if its lease is lost. Returns false if the job was removed.
+    /// </summary>
     public Task<bool> EndAsync(JobDefinition job, string id, long token, AttemptResult result)
         => ChangeAsync(job, id, (state, now) => state.End(token, result, job.Options, now), CancellationToken.None);
 
     /// <summary>Marks an attempt as alive, so that other instances do not try to acquire its lease.</summary>
-    /// <returns>false if the attempt must end, because it was cancelled or its job was removed; otherwise, true.</returns>
+    /// <returns>
+    /// false if the attempt must end, because it was cancelled or its job was removed; otherwise, true.
+    /// </returns>
     public Task<bool> KeepAliveAsync(JobDefinition job, string id, long token, CancellationToken cancellationToken)
     {
         return store.TransactAsync(PostponeAsync, WithoutReplicas(job), cancellationToken);
@@ -168,7 +207,12 @@ internal sealed class JobStore(
         => new(HashTag.Default, $"job:{job.Name}", $"{firstToken}:{id}") { Owner = id, Generation = firstToken };
 
     private static RecurringJobState WithSchedule(
-        RecurringJobState? state, JobDefinition job, string? argument, string cron, string timeZone, DateTimeOffset now)
+        RecurringJobState? state,
+        JobDefinition job,
+        string? argument,
+        string cron,
+        string timeZone,
+        DateTimeOffset now)
     {
         if (state is not null)
         {
@@ -277,7 +321,9 @@ internal sealed class JobStore(
         Index(tx, job, Overdue, id, state?.AlarmAt(job.Options));
     }
 
-    /// <summary>Lets the marks of an occurrence that has ended expire, and those that a crash has left of earlier ones.</summary>
+    /// <summary>
+    /// Lets the marks of an occurrence that has ended expire, and those that a crash has left of earlier ones.
+    /// </summary>
     private async Task ReleaseMarksAsync(MarkKeys keys)
     {
         try
@@ -318,7 +364,9 @@ internal sealed class JobStore(
 
     /// <param name="Existed">Whether the job existed before the change.</param>
     /// <param name="State">The job after the change; null if it does not exist.</param>
-    /// <param name="EndedOccurrence">The first fencing token of the occurrence that the change has ended, if any.</param>
+    /// <param name="EndedOccurrence">
+    /// The first fencing token of the occurrence that the change has ended, if any.
+    /// </param>
     private sealed record ChangeResult(bool Existed, RecurringJobState? State, long? EndedOccurrence);
 }
 

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs a service on one instance at a time: the one that holds the lease. Whenever an instance acquires the lease, it creates a new
-/// service object.
+/// Runs a service on one instance at a time: the one that holds the lease. Whenever an instance acquires the lease, it
+/// creates a new service object.
 /// </summary>
 /// <param name="name">The name of the lease.</param>
 /// <param name="options">The options of the lease.</param>
@@ -21,8 +21,15 @@ namespace AspireRedis.Coordination;
 /// <param name="clock">The clock for pauses.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaderService(
-    string name, LeaseOptions options, Func<IServiceProvider, BackgroundService> create, IServiceScopeFactory scopes,
-    RegionRole region, ILeaseProvider leases, JobAlarms alarms, TimeProvider clock, ILogger<LeaderService> logger)
+    string name,
+    LeaseOptions options,
+    Func<IServiceProvider, BackgroundService> create,
+    IServiceScopeFactory scopes,
+    RegionRole region,
+    ILeaseProvider leases,
+    JobAlarms alarms,
+    TimeProvider clock,
+    ILogger<LeaderService> logger)
     : BackgroundService
 {
     private static readonly TimeSpan s_restartDelay = TimeSpan.FromSeconds(1);
@@ -39,12 +46,14 @@ internal sealed class LeaderService(
             try
             {
                 var leading = LeadAsync(stoppingToken);
-                await leading.WaitAsync(s_recoveryPeriod, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await leading.WaitAsync(s_recoveryPeriod, clock, stoppingToken)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 if (!leading.IsCompleted)
                 {
                     // The service keeps running, on this instance or on another one.
                     failing.Clear();
                 }
+
                 await leading.ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
@@ -56,9 +65,11 @@ internal sealed class LeaderService(
                 failing.Raise($"The service of the lease {name} has failed: {e.Message}");
                 logger.LogError(
                     e,
-                    "The service of the lease {Lease} failed, or Redis is unavailable. An instance starts the service again soon.",
+                    "The service of the lease {Lease} failed, or Redis is unavailable. "
+                    + "An instance starts the service again soon.",
                     name);
-                await Task.Delay(s_restartDelay, clock, stoppingToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await Task.Delay(s_restartDelay, clock, stoppingToken)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
@@ -84,12 +95,15 @@ internal sealed class LeaderService(
         await using var disposal = scope.ConfigureAwait(false);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(stopping, lease.LostToken);
         var service = create(scope.ServiceProvider);
+
         // The base class cancels the token of ExecuteAsync as soon as this token is cancelled.
         await service.StartAsync(ending.Token).ConfigureAwait(false);
         try
         {
             await service.ExecuteTask!.WaitAsync(ending.Token).ConfigureAwait(false);
-            // The service has finished. Keep the lease, because another instance that acquired it would repeat the work.
+
+            // The service has finished. Keep the lease, because another instance that acquired it would repeat the
+            // work.
             await Task.Delay(Timeout.Infinite, ending.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (ending.IsCancellationRequested)
@@ -118,7 +132,8 @@ internal sealed class LeaderService(
 }
 
 /// <summary>
-/// Gives the services of a scope access to the lease under which they run. Disposing the scope does not release the lease.
+/// Gives the services of a scope access to the lease under which they run. Disposing the scope does not release the
+/// lease.
 /// </summary>
 internal sealed class ScopedLease : ILeaseHandle
 {

@@ -8,30 +8,34 @@ public sealed class RecurringJobOptions
     /// <summary>Gets or sets the time zone of the cron expression. Default: UTC.</summary>
     public TimeZoneInfo TimeZone { get; set; } = TimeZoneInfo.Utc;
 
-    /// <summary>Gets or sets a value that specifies which missed occurrences run later. Default: only the latest one.</summary>
+    /// <summary>
+    /// Gets or sets a value that specifies which missed occurrences run later. Default: only the latest one.
+    /// </summary>
     public MissedOccurrences Missed { get; set; }
 
     /// <summary>
-    /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and the health check reports
-    /// Degraded. With <see cref="MissedOccurrences.Skip"/>, the late occurrence is skipped. Default 1 minute, at least 1 s.
+    /// Gets or sets the time by which an occurrence may start late. After that, the job is overdue and the health check
+    /// reports Degraded. With <see cref="MissedOccurrences.Skip"/>, the late occurrence is skipped. Default 1 minute,
+    /// at least 1 s.
     /// </summary>
     public TimeSpan OverdueAfter { get; set; } = TimeSpan.FromMinutes(1);
 
     /// <summary>
-    /// Gets or sets the maximum number of attempts for an occurrence. An attempt fails if the job throws or exceeds its time limit. A run
-    /// that a shutdown, a crash or an outage of Redis interrupts does not count, but the fifth crash ends the occurrence. Default 3.
+    /// Gets or sets the maximum number of attempts for an occurrence. An attempt fails if the job throws or exceeds its
+    /// time limit. A run that a shutdown, a crash or an outage of Redis interrupts does not count, but the fifth crash
+    /// ends the occurrence. Default 3.
     /// </summary>
     public int MaxAttempts { get; set; } = 3;
 
     /// <summary>
-    /// Gets or sets a value indicating whether an occurrence is given up after any failure or interruption. It then never starts twice, but
-    /// may not finish. Default false.
+    /// Gets or sets a value indicating whether an occurrence is given up after any failure or interruption. It then
+    /// never starts twice, but may not finish. Default false.
     /// </summary>
     public bool AtMostOnce { get; set; }
 
     /// <summary>
-    /// Gets or sets the time between two attempts. The instance of the last attempt waits 3 s longer, so that another instance gets the
-    /// next one. Default 10 s.
+    /// Gets or sets the time between two attempts. The instance of the last attempt waits 3 s longer, so that another
+    /// instance gets the next one. Default 10 s.
     /// </summary>
     public TimeSpan RetryDelay { get; set; } = TimeSpan.FromSeconds(10);
 
@@ -39,17 +43,19 @@ public sealed class RecurringJobOptions
     public TimeSpan TimeLimit { get; set; } = Timeout.InfiniteTimeSpan;
 
     /// <summary>
-    /// Gets or sets the time for which a run may continue when the host stops. It is then cancelled, and another instance repeats it. Keep
-    /// it below the shutdown timeouts of the host and of your platform. Default 20 s.
+    /// Gets or sets the time for which a run may continue when the host stops. It is then cancelled, and another
+    /// instance repeats it. Keep it below the shutdown timeouts of the host and of your platform. Default 20 s.
     /// </summary>
     public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
-    /// <summary>Gets or sets the maximum number of jobs with this name that one instance runs at once, up to 1,000. Default 10.</summary>
+    /// <summary>
+    /// Gets or sets the maximum number of jobs with this name that one instance runs at once, up to 1,000. Default 10.
+    /// </summary>
     public int MaxConcurrency { get; set; } = 10;
 
     /// <summary>
-    /// Gets or sets a value indicating whether the job frees memory in Redis. Such a job starts even if Redis is full, and its transactions
-    /// may exceed <c>maxmemory</c>. Default false: the job waits until Redis has memory again.
+    /// Gets or sets a value indicating whether the job frees memory in Redis. Such a job starts even if Redis is full,
+    /// and its transactions may exceed <c>maxmemory</c>. Default false: the job waits until Redis has memory again.
     /// </summary>
     public bool FreesMemory { get; set; }
 
@@ -72,13 +78,14 @@ public sealed class RecurringJobOptions
         {
             OptionRange.CheckTime(TimeLimit, TimeSpan.FromMilliseconds(1));
         }
+
         Lease.Validate();
     }
 }
 
 /// <summary>
-/// Specifies which missed occurrences of a job run later. An occurrence is missed if no instance was running at that time, or if an
-/// earlier run took too long.
+/// Specifies which missed occurrences of a job run later. An occurrence is missed if no instance was running at that
+/// time, or if an earlier run took too long.
 /// </summary>
 public enum MissedOccurrences
 {
@@ -88,6 +95,8 @@ public enum MissedOccurrences
     /// <summary>All missed occurrences run, in order.</summary>
     RunAll,
 
-    /// <summary>The latest missed occurrence runs only if it is at most <see cref="RecurringJobOptions.OverdueAfter"/> late.</summary>
+    /// <summary>
+    /// The latest missed occurrence runs only if it is at most <see cref="RecurringJobOptions.OverdueAfter"/> late.
+    /// </summary>
     Skip,
 }

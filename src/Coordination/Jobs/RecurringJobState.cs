@@ -3,26 +3,32 @@ using System.Text.Json.Serialization;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The record of one job, and all rules for its changes. The methods do no I/O, and run inside the transactions of <see cref="JobStore"/>.
+/// The record of one job, and all rules for its changes. The methods do no I/O, and run inside the transactions of
+/// <see cref="JobStore"/>.
 /// </summary>
-/// <remarks>The record contains the schedule, so old and new instances follow the same one during a deployment.</remarks>
+/// <remarks>
+/// The record contains the schedule, so old and new instances follow the same one during a deployment.
+/// </remarks>
 internal sealed class RecurringJobState
 {
     public const int MaxHistory = 10;
 
     /// <summary>
-    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may have caused it. But
-    /// without a limit, a job that kills its process would never stop doing so.
+    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may
+    /// have caused it. But without a limit, a job that kills its process would never stop doing so.
     /// </summary>
     public const int MaxCrashes = 5;
 
-    /// <summary>The number of interruptions from which an occurrence degrades the health. It is still repeated.</summary>
+    /// <summary>
+    /// The number of interruptions from which an occurrence degrades the health. It is still repeated.
+    /// </summary>
     public const int AlarmingInterruptions = 5;
 
     /// <summary>The interval at which the other instances check a running job.</summary>
     public static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one instance.
+    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one
+    // instance.
     private static readonly TimeSpan s_headStart = TimeSpan.FromSeconds(3);
 
     public required string Name { get; set; }
@@ -33,14 +39,18 @@ internal sealed class RecurringJobState
 
     public required string TimeZone { get; set; }
 
-    /// <summary>Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.</summary>
+    /// <summary>
+    /// Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.
+    /// </summary>
     public DateTimeOffset HandledUntil { get; set; }
 
     public bool IsPaused { get; set; }
 
     public DateTimeOffset? RequestedAt { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.
+    /// </summary>
     public bool HasDropped { get; set; }
 
     public OpenOccurrence? Open { get; set; }
@@ -55,8 +65,12 @@ internal sealed class RecurringJobState
 
     public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
 
-    /// <summary>Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.</summary>
-    /// <remarks><see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.</remarks>
+    /// <summary>
+    /// Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.
+    /// </summary>
+    /// <remarks>
+    /// <see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.
+    /// </remarks>
     public DateTimeOffset? DueAt(DateTimeOffset now)
     {
         if (Open is null)
@@ -67,7 +81,9 @@ internal sealed class RecurringJobState
         return Open.RetryAt ?? now + CheckInterval;
     }
 
-    /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
+    /// <summary>
+    /// Returns the time from which the job degrades the health, unless it makes progress; null for never.
+    /// </summary>
     public DateTimeOffset? AlarmAt(RecurringJobOptions options)
     {
         if ((HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions)
@@ -102,7 +118,9 @@ internal sealed class RecurringJobState
         TimeZone = timeZone;
     }
 
-    /// <summary>Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.</summary>
+    /// <summary>
+    /// Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.
+    /// </summary>
     /// <param name="token">The fencing token of the lease, which identifies the attempt.</param>
     /// <param name="instance">The id of the calling instance.</param>
     /// <param name="options">The options of the job.</param>
@@ -117,11 +135,17 @@ internal sealed class RecurringJobState
             {
                 return false;
             }
+
             abandoned.Crashes++;
-            End(abandoned.Token, new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."), options, now);
+            End(
+                abandoned.Token,
+                new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."),
+                options,
+                now);
 
             abandoned.RetryAt = RetryTimeAfterCrash(abandoned, options, now);
         }
+
         SkipLateRetry(options, now);
         Open ??= TakeNext(options, now);
         if (Open is null)
@@ -142,7 +166,9 @@ internal sealed class RecurringJobState
         return true;
     }
 
-    /// <summary>Records the end of an attempt. Does nothing if it is already recorded, or if another attempt has started.</summary>
+    /// <summary>
+    /// Records the end of an attempt. Does nothing if it is already recorded, or if another attempt has started.
+    /// </summary>
     public void End(long token, AttemptResult result, RecurringJobOptions options, DateTimeOffset now)
     {
         if (Open is not { } open || open.Token != token)
@@ -175,14 +201,25 @@ internal sealed class RecurringJobState
         RequestedAt = null;
         if (Open is { Token: 0 })
         {
-            Add(new(Open.Occurrence, now, RecurringJobOutcome.Cancelled, Error: "An operator cancelled the next attempt."));
+            Add(
+                new(
+                    Open.Occurrence,
+                    now,
+                    RecurringJobOutcome.Cancelled,
+                    Error: "An operator cancelled the next attempt."));
             Open = null;
         }
+
         Open?.IsCancelled = true;
     }
 
-    /// <summary>Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.</summary>
-    private static DateTimeOffset RetryTimeAfterCrash(OpenOccurrence crashed, RecurringJobOptions options, DateTimeOffset now)
+    /// <summary>
+    /// Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.
+    /// </summary>
+    private static DateTimeOffset RetryTimeAfterCrash(
+        OpenOccurrence crashed,
+        RecurringJobOptions options,
+        DateTimeOffset now)
     {
         if (options.Missed != MissedOccurrences.Skip)
         {
@@ -207,7 +244,12 @@ internal sealed class RecurringJobState
         var headStart = open.FailedOn is null ? TimeSpan.Zero : s_headStart;
         if (now - open.RetryAt > options.OverdueAfter + headStart)
         {
-            Add(new(open.Occurrence, now, RecurringJobOutcome.Skipped, Error: "The next attempt did not start in time."));
+            Add(
+                new(
+                    open.Occurrence,
+                    now,
+                    RecurringJobOutcome.Skipped,
+                    Error: "The next attempt did not start in time."));
             Open = null;
         }
     }
@@ -236,6 +278,7 @@ internal sealed class RecurringJobState
             RequestedAt = null;
             return new() { Occurrence = Schedule().InZone(requested), IsRequested = true };
         }
+
         if (NextRun() is not { } next || next > now)
         {
             return null;
@@ -298,7 +341,9 @@ internal sealed class OpenOccurrence
     /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
     public long Token { get; set; }
 
-    /// <summary>Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.</summary>
+    /// <summary>
+    /// Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.
+    /// </summary>
     public long? FirstToken { get; set; }
 
     public DateTimeOffset StartedAt { get; set; }
@@ -316,4 +361,8 @@ internal sealed class OpenOccurrence
 }
 
 /// <summary>The result of an attempt, as its instance saw it.</summary>
-internal sealed record AttemptResult(RecurringJobOutcome Outcome, TimeSpan? Duration, string? Error, Guid? Instance = null);
+internal sealed record AttemptResult(
+    RecurringJobOutcome Outcome,
+    TimeSpan? Duration,
+    string? Error,
+    Guid? Instance = null);

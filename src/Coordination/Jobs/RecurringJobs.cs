@@ -3,11 +3,17 @@ namespace AspireRedis.Coordination;
 /// <inheritdoc cref="IRecurringJobs"/>
 internal sealed class RecurringJobs(JobService service, JobStore store, IJobClock clock) : IRecurringJobs
 {
-    /// <summary>Gets or sets the jobs that the page for operators controls, although this process does not run them.</summary>
+    /// <summary>
+    /// Gets or sets the jobs that the page for operators controls, although this process does not run them.
+    /// </summary>
     public IEnumerable<JobDefinition> OfOtherServices { get; set; } = [];
 
     public async Task SetAsync(
-        string name, string argument, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancellationToken = default)
+        string name,
+        string argument,
+        string cron,
+        TimeZoneInfo? timeZone = null,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(argument);
 
@@ -33,7 +39,10 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         return ChangeAsync(name, argument, change: null, cancellationToken);
     }
 
-    public async Task<RecurringJobStatus?> GetAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
+    public async Task<RecurringJobStatus?> GetAsync(
+        string name,
+        string? argument = null,
+        CancellationToken cancellationToken = default)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
         if (job is null)
@@ -54,7 +63,9 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     }
 
     public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
-        string name, string? cursor = null, CancellationToken cancellationToken = default)
+        string name,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
     {
         var job = await FindAsync(name, argument: null, cancellationToken).ConfigureAwait(false);
         if (job is null)
@@ -78,7 +89,10 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
 
     public async Task<bool> ChangeAsync(
-        string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change, CancellationToken cancellationToken)
+        string name,
+        string? argument,
+        Action<RecurringJobState, DateTimeOffset>? change,
+        CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
         if (job is null)
@@ -95,16 +109,19 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     private async Task<JobDefinition?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
         if (!service.Schedulers.TryGetValue(name, out var scheduler))
         {
             return OfOtherServices.FirstOrDefault(job => job.Name == name);
         }
+
         if (argument is null)
         {
             // The scheduler may not have stored the job yet.
             var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
             await store.DeclareAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
         }
+
         return scheduler.Job;
     }
 }

@@ -1,19 +1,21 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Represents a time-limited right to use a resource, either alone or shared with other holders. Dispose the lease to release it.
+/// Represents a time-limited right to use a resource, either alone or shared with other holders. Dispose the lease to
+/// release it.
 /// </summary>
 /// <remarks>
-/// The library renews the lease in the background. If it cannot renew the lease in time, it cancels <see cref="LostToken"/> before another
-/// client can acquire the lease. Safe for concurrent use.
+/// The library renews the lease in the background. If it cannot renew the lease in time, it cancels
+/// <see cref="LostToken"/> before another client can acquire the lease. Safe for concurrent use.
 /// <para>
 /// A process can pause just before a write and resume after its lease has expired. To reject such late writes, pass
-/// <see cref="FencingToken"/> to your data store. The store must reject any token that is lower than the highest one it has seen. For data
-/// in Redis, <c>fencing.lua</c> does this.
+/// <see cref="FencingToken"/> to your data store. The store must reject any token that is lower than the highest one it
+/// has seen. For data in Redis, <c>fencing.lua</c> does this.
 /// </para>
 /// <para>
-/// You can implement this interface in tests. Only <see cref="Resource"/>, <see cref="FencingToken"/>, <see cref="LostToken"/>,
-/// <see cref="Remaining"/> and <c>DisposeAsync</c> are required; the other members have default implementations.
+/// You can implement this interface in tests. Only <see cref="Resource"/>, <see cref="FencingToken"/>,
+/// <see cref="LostToken"/>, <see cref="Remaining"/> and <c>DisposeAsync</c> are required; the other members have
+/// default implementations.
 /// </para>
 /// </remarks>
 public interface ILease : IAsyncDisposable
@@ -22,8 +24,8 @@ public interface ILease : IAsyncDisposable
     string Resource { get; }
 
     /// <summary>
-    /// Gets a number that is higher than the fencing token of every earlier holder. Your data store can use this number to reject late
-    /// writes. The provider's documentation lists the exceptions to this rule.
+    /// Gets a number that is higher than the fencing token of every earlier holder. Your data store can use this number
+    /// to reject late writes. The provider's documentation lists the exceptions to this rule.
     /// </summary>
     long FencingToken { get; }
 
@@ -31,23 +33,30 @@ public interface ILease : IAsyncDisposable
     int Permit => 0;
 
     /// <summary>
-    /// Gets a token that is cancelled when the lease expires or another client acquires it. Releasing the lease does not cancel the token.
+    /// Gets a token that is cancelled when the lease expires or another client acquires it. Releasing the lease does
+    /// not cancel the token.
     /// </summary>
     /// <remarks>
-    /// The library tracks the expiry with a local clock, which keeps running while the process is paused. The token is therefore also
-    /// cancelled after a long pause, or when Redis is unavailable for too long.
+    /// The library tracks the expiry with a local clock, which keeps running while the process is paused. The token is
+    /// therefore also cancelled after a long pause, or when Redis is unavailable for too long.
     /// </remarks>
     CancellationToken LostToken { get; }
 
     /// <summary>
-    /// Gets a value indicating whether the lease is still valid according to the local clock, with a safety margin for clock drift.
+    /// Gets a value indicating whether the lease is still valid according to the local clock, with a safety margin for
+    /// clock drift.
     /// </summary>
     bool IsHeld => !LostToken.IsCancellationRequested;
 
-    /// <summary>Gets the time until the lease expires if it is not renewed. The value is negative once the lease has expired.</summary>
+    /// <summary>
+    /// Gets the time until the lease expires if it is not renewed. The value is negative once the lease has expired.
+    /// </summary>
     TimeSpan Remaining { get; }
 
-    /// <summary>Throws an exception if the lease was lost or released. Call this method before each step that must not run twice.</summary>
+    /// <summary>
+    /// Throws an exception if the lease was lost or released. Call this method before each step that must not run
+    /// twice.
+    /// </summary>
     /// <exception cref="LeaseLostException">The lease was lost or released.</exception>
     void ThrowIfLost()
     {
@@ -58,8 +67,8 @@ public interface ILease : IAsyncDisposable
     }
 
     /// <summary>
-    /// Logs and counts a write that your data store rejected because a later holder, with a higher <see cref="FencingToken"/>, had already
-    /// written.
+    /// Logs and counts a write that your data store rejected because a later holder, with a higher
+    /// <see cref="FencingToken"/>, had already written.
     /// </summary>
     /// <returns>An exception for the caller to throw.</returns>
     LeaseLostException ReportFenceRejection() => new(Resource);
@@ -70,7 +79,9 @@ public interface ILease : IAsyncDisposable
 /// </summary>
 /// <param name="resource">The name of the lease.</param>
 public sealed class LeaseLostException(string resource)
-    : CoordinationException(WriteOutcome.NotApplied, FailureCause.Caller,
+    : CoordinationException(
+        WriteOutcome.NotApplied,
+        FailureCause.Caller,
         $"The lease '{resource}' is no longer held: it was released, it expired, or another client acquired it.")
 {
     /// <summary>Gets the name of the lease.</summary>

@@ -3,12 +3,12 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Shows which client holds a lease from an <see cref="ILeaseProvider"/>, and how many callers are waiting for it. Use it only
-/// for monitoring, because the result may be out of date by the time you receive it.
+/// Shows which client holds a lease from an <see cref="ILeaseProvider"/>, and how many callers are waiting for it. Use
+/// it only for monitoring, because the result may be out of date by the time you receive it.
 /// </summary>
 /// <remarks>
-/// The inspector only reads data, so it also works in a standby region. After a hand-off within a process, it may report the former holder
-/// until the next renewal or release. Safe for concurrent use.
+/// The inspector only reads data, so it also works in a standby region. After a hand-off within a process, it may
+/// report the former holder until the next renewal or release. Safe for concurrent use.
 /// </remarks>
 public interface ILeaseInspector
 {
@@ -20,27 +20,40 @@ public interface ILeaseInspector
     /// <exception cref="RedisServerException">The key contains something other than a lease.</exception>
     Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default);
 
-    /// <summary>Returns the states of several leases in a single round trip. The result is not an atomic snapshot.</summary>
+    /// <summary>
+    /// Returns the states of several leases in a single round trip. The result is not an atomic snapshot.
+    /// </summary>
     /// <param name="resources">The names of the leases.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>The states, in the same order as the names.</returns>
     /// <inheritdoc cref="DescribeAsync(string, CancellationToken)" path="/exception"/>
     Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
-        IEnumerable<string> resources, CancellationToken cancellationToken = default);
+        IEnumerable<string> resources,
+        CancellationToken cancellationToken = default);
 }
 
 /// <summary>Describes the state of a lease.</summary>
 /// <param name="Resource">The name of the lease.</param>
 /// <param name="Holder">
-/// The id of the holder; null if the lease is free. Ids from the same <see cref="ILeaseProvider"/> start with the same 32 characters.
-/// If the holder does not use this library, this is the value that it stored in the key.
+/// The id of the holder; null if the lease is free. Ids from the same <see cref="ILeaseProvider"/> start with the same
+/// 32 characters. If the holder does not use this library, this is the value that it stored in the key.
 /// </param>
-/// <param name="FencingToken">The fencing token of the holder; null if the lease is free or the holder does not use this library.</param>
-/// <param name="ExpiresIn">The time until the lease expires if it is not renewed; null if the lease is free or never expires.</param>
+/// <param name="FencingToken">
+/// The fencing token of the holder; null if the lease is free or the holder does not use this library.
+/// </param>
+/// <param name="ExpiresIn">
+/// The time until the lease expires if it is not renewed; null if the lease is free or never expires.
+/// </param>
 /// <param name="Waiting">The number of callers in all processes that are waiting for the lease.</param>
 /// <param name="LastFencingToken">
-/// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller acquires the lease or
-/// starts to wait for it. If two results contain the same value, no caller has done either in the meantime.
+/// The highest fencing token so far; 0 if the lease has not been used for a day. It increases whenever a caller
+/// acquires the lease or starts to wait for it. If two results contain the same value, no caller has done either in the
+/// meantime.
 /// </param>
 public sealed record LeaseStatus(
-    string Resource, string? Holder, long? FencingToken, TimeSpan? ExpiresIn, long Waiting, long LastFencingToken);
+    string Resource,
+    string? Holder,
+    long? FencingToken,
+    TimeSpan? ExpiresIn,
+    long Waiting,
+    long LastFencingToken);

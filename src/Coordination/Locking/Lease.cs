@@ -5,8 +5,8 @@ namespace AspireRedis.Coordination;
 
 /// <summary>An acquired lease. It renews itself in the background and detects when it is lost.</summary>
 /// <remarks>
-/// Derived classes implement renewal and release for each kind of lease. Callers receive a <see cref="LeaseHandle"/> instead of this
-/// object.
+/// Derived classes implement renewal and release for each kind of lease. Callers receive a <see cref="LeaseHandle"/>
+/// instead of this object.
 /// </remarks>
 internal abstract class Lease : IAsyncDisposable
 {
@@ -15,8 +15,9 @@ internal abstract class Lease : IAsyncDisposable
     private readonly Activity? _activity = Activity.Current;
     private readonly Lock _lock = new();
     private readonly long _acquiredAt;
-    // Fires when the next renewal is due or, during a renewal, when the lease expires. Most leases are released before the first renewal,
-    // and stopping a timer is cheaper than stopping a loop.
+
+    // Fires when the next renewal is due or, during a renewal, when the lease expires. Most leases are released before
+    // the first renewal, and stopping a timer is cheaper than stopping a loop.
     private readonly ITimer _timer;
     private CancellationTokenSource? _lost;
     private bool _mustRenew;
@@ -27,7 +28,12 @@ internal abstract class Lease : IAsyncDisposable
 
     // validUntil is a timestamp in the units of clock.GetTimestamp().
     protected Lease(
-        string resource, string owner, long fencingToken, long validUntil, LeaseOptions options, TimeProvider clock,
+        string resource,
+        string owner,
+        long fencingToken,
+        long validUntil,
+        LeaseOptions options,
+        TimeProvider clock,
         LeaseTelemetry telemetry)
     {
         Resource = resource;
@@ -40,7 +46,10 @@ internal abstract class Lease : IAsyncDisposable
         _validUntil = validUntil;
         _acquiredAt = clock.GetTimestamp();
         _timer = Background.Start(() => clock.CreateTimer(
-            static lease => ((Lease)lease!).OnTimer(), this, RoundUp(UntilNextRenewal()), Timeout.InfiniteTimeSpan));
+            static lease => ((Lease)lease!).OnTimer(),
+            this,
+            RoundUp(UntilNextRenewal()),
+            Timeout.InfiniteTimeSpan));
     }
 
     private enum State
@@ -62,7 +71,8 @@ internal abstract class Lease : IAsyncDisposable
         {
             lock (_lock)
             {
-                // Created on demand, because most holders never use it. Never disposed, because callers may keep using its token.
+                // Created on demand, because most holders never use it. Never disposed, because callers may keep using
+                // its token.
                 if (_lost is null)
                 {
                     _lost = new CancellationTokenSource();
@@ -71,6 +81,7 @@ internal abstract class Lease : IAsyncDisposable
                         _lost.Cancel();
                     }
                 }
+
                 return _lost.Token;
             }
         }
@@ -98,8 +109,8 @@ internal abstract class Lease : IAsyncDisposable
     protected LeaseTelemetry Telemetry { get; }
 
     /// <summary>
-    /// Returns the timestamp until which a lease that was requested at <paramref name="sentAt"/> is valid. The safety margin for clock drift
-    /// is 1% of the TTL plus 2 ms, as the Redis documentation recommends for Redlock.
+    /// Returns the timestamp until which a lease that was requested at <paramref name="sentAt"/> is valid. The safety
+    /// margin for clock drift is 1% of the TTL plus 2 ms, as the Redis documentation recommends for Redlock.
     /// </summary>
     public static long ValidUntil(TimeProvider clock, long sentAt, TimeSpan ttl)
     {
@@ -113,7 +124,9 @@ internal abstract class Lease : IAsyncDisposable
         return new LeaseLostException(Resource);
     }
 
-    /// <summary>Releases the lease. Does not throw if Redis is unavailable; the lease then expires on its own.</summary>
+    /// <summary>
+    /// Releases the lease. Does not throw if Redis is unavailable; the lease then expires on its own.
+    /// </summary>
     public ValueTask DisposeAsync()
     {
         lock (_lock)
@@ -122,8 +135,10 @@ internal abstract class Lease : IAsyncDisposable
             {
                 return ValueTask.CompletedTask;
             }
+
             _state = State.Released;
         }
+
         // A renewal may still be running. This is harmless, because Redis does not renew a released lease.
         _timer.Dispose();
         Telemetry.Held(Clock.GetElapsedTime(_acquiredAt));
@@ -131,22 +146,22 @@ internal abstract class Lease : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts to renew the lease, and retries until a renewal succeeds, even if <see cref="LeaseOptions.AutoRenew"/> is false. The renewal
-    /// also confirms a hand-off from the previous holder.
+    /// Starts to renew the lease, and retries until a renewal succeeds, even if <see cref="LeaseOptions.AutoRenew"/> is
+    /// false. The renewal also confirms a hand-off from the previous holder.
     /// </summary>
     public void RenewNow()
     {
         if (TryBeginRenewal())
         {
-            // The new holder's code has just been queued on this thread. Sending the renewal here would delay that code, so this uses the
-            // global queue.
+            // The new holder's code has just been queued on this thread. Sending the renewal here would delay that
+            // code, so this uses the global queue.
             ThreadPool.UnsafeQueueUserWorkItem(static lease => _ = lease.RenewOnceAsync(), this, preferLocal: false);
         }
     }
 
     /// <summary>
-    /// Stops renewing a lease whose handle was garbage-collected before the caller disposed it. The lease is left to expire instead of
-    /// being released, because the caller's work may still be running.
+    /// Stops renewing a lease whose handle was garbage-collected before the caller disposed it. The lease is left to
+    /// expire instead of being released, because the caller's work may still be running.
     /// </summary>
     public void Abandon() => _isAbandoned = true;
 
@@ -174,24 +189,35 @@ internal abstract class Lease : IAsyncDisposable
             {
                 return;
             }
+
             _state = State.Lost;
             Volatile.Write(ref _validUntil, Math.Min(_validUntil, Clock.GetTimestamp()));
             lost = _lost;
         }
+
         if (!_isAbandoned)
         {
             Telemetry.Lost(this);
         }
-        // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release of the lease.
+
+        // The holder's callbacks run on other threads, so that an exception in one of them cannot prevent the release
+        // of the lease.
         _ = lost?.CancelAsync().ContinueWith(
-            static t => _ = t.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+            static t => _ = t.Exception,
+            CancellationToken.None,
+            TaskContinuationOptions.OnlyOnFaulted,
+            TaskScheduler.Default);
     }
 
     /// <summary>Resets the TTL of the lease in Redis.</summary>
-    /// <returns>true if the lease was renewed; false if another client holds it. If this method throws, the renewal is retried.</returns>
+    /// <returns>
+    /// true if the lease was renewed; false if another client holds it. If this method throws, the renewal is retried.
+    /// </returns>
     protected abstract Task<bool> RenewAsync();
 
-    /// <summary>Releases the lease in Redis. Must not throw; if the release fails, the lease expires on its own.</summary>
+    /// <summary>
+    /// Releases the lease in Redis. Must not throw; if the release fails, the lease expires on its own.
+    /// </summary>
     protected abstract Task ReleaseAsync();
 
     private void OnTimer()
@@ -201,6 +227,7 @@ internal abstract class Lease : IAsyncDisposable
             Telemetry.Abandoned(this);
             _mustRenew = false;
         }
+
         if (Remaining <= TimeSpan.Zero)
         {
             Lose();
@@ -228,6 +255,7 @@ internal abstract class Lease : IAsyncDisposable
             {
                 return false;
             }
+
             _mustRenew = true;
             _isRenewing = true;
             SetTimer(Remaining);
@@ -237,8 +265,8 @@ internal abstract class Lease : IAsyncDisposable
 
     private async Task RenewOnceAsync()
     {
-        // Read the clock before sending the request. Redis starts the TTL later, so the holder never considers the lease valid for too
-        // long.
+        // Read the clock before sending the request. Redis starts the TTL later, so the holder never considers the
+        // lease valid for too long.
         var sentAt = Clock.GetTimestamp();
         var retryAfter = TimeSpan.Zero;
         try
@@ -254,6 +282,7 @@ internal abstract class Lease : IAsyncDisposable
             _activity?.AddEvent(new ActivityEvent("lease.renewal_failed"));
             retryAfter = Min(s_maxRetryInterval, Options.Ttl / 10);
         }
+
         lock (_lock)
         {
             _isRenewing = false;
@@ -263,19 +292,24 @@ internal abstract class Lease : IAsyncDisposable
                 {
                     SetTimer(Min(retryAfter, Remaining));
                 }
+
                 return;
             }
+
             _mustRenew = Options.AutoRenew;
         }
+
         ExtendTo(ValidUntil(Clock, sentAt, Options.Ttl));
     }
 
-    private TimeSpan UntilNextRenewal() => _mustRenew && !_isRenewing ? Min(Options.RenewalInterval, Remaining) : Remaining;
+    private TimeSpan UntilNextRenewal()
+        => _mustRenew && !_isRenewing ? Min(Options.RenewalInterval, Remaining) : Remaining;
 
     private void SetTimer(TimeSpan time) => _timer.Change(RoundUp(time), Timeout.InfiniteTimeSpan);
 
     // Timers have a resolution of one millisecond. Without rounding up, the timer would fire too early.
-    private static TimeSpan RoundUp(TimeSpan time) => TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(time.TotalMilliseconds)));
+    private static TimeSpan RoundUp(TimeSpan time)
+        => TimeSpan.FromMilliseconds(Math.Max(0, Math.Ceiling(time.TotalMilliseconds)));
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 }
@@ -288,8 +322,8 @@ internal interface ILeaseHandle : ILease
 }
 
 /// <summary>
-/// The handle that a caller receives for a lease. Nothing else references the handle, so its finalizer runs if the caller forgets to
-/// dispose it.
+/// The handle that a caller receives for a lease. Nothing else references the handle, so its finalizer runs if the
+/// caller forgets to dispose it.
 /// </summary>
 internal sealed class LeaseHandle(Lease lease) : ILeaseHandle
 {

@@ -7,21 +7,25 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Receives the pub/sub messages that hand leases to waiters in this process. The first waiter opens the subscription, which then stays
-/// open. Safe for concurrent use.
+/// Receives the pub/sub messages that hand leases to waiters in this process. The first waiter opens the subscription,
+/// which then stays open. Safe for concurrent use.
 /// </summary>
 /// <param name="deployment">The deployment, whose channel prefix applies to all channels.</param>
 /// <param name="providerId">The first 32 characters of the owner ids that use this channel.</param>
 /// <param name="onHandedOff">
-/// Called for each message, with the lease name, the new owner, the fencing token and the hand-off timeout. If the token and the timeout
-/// are 0, the owner does not have the lease yet and must try again.
+/// Called for each message, with the lease name, the new owner, the fencing token and the hand-off timeout. If the
+/// token and the timeout are 0, the owner does not have the lease yet and must try again.
 /// </param>
 /// <param name="onRestored">
 /// Called when the subscription is active again after an interruption. Messages may have been lost in the meantime.
 /// </param>
 /// <param name="logger">The logger.</param>
 internal sealed class LeaseChannel(
-    RedisDeployment deployment, string providerId, Action<string, string, long, TimeSpan> onHandedOff, Action onRestored, ILogger logger)
+    RedisDeployment deployment,
+    string providerId,
+    Action<string, string, long, TimeSpan> onHandedOff,
+    Action onRestored,
+    ILogger logger)
     : IAsyncDisposable
 {
     private const string Prefix = "lease-wake:";
@@ -78,6 +82,7 @@ internal sealed class LeaseChannel(
             subscription = _subscription;
             _subscription = null;
         }
+
         if (subscription is null)
         {
             return;
@@ -102,8 +107,8 @@ internal sealed class LeaseChannel(
         _stopping.Token);
 
     /// <summary>
-    /// Moves the subscription if its shard has lost all slots, because the shard may leave the cluster. Every other shard receives the
-    /// messages too. Returns after the next change of the slots.
+    /// Moves the subscription if its shard has lost all slots, because the shard may leave the cluster. Every other
+    /// shard receives the messages too. Returns after the next change of the slots.
     /// </summary>
     private async Task FollowAsync()
     {
@@ -116,6 +121,7 @@ internal sealed class LeaseChannel(
             await ListenAsync(connection).WaitAsync(_stopping.Token).ConfigureAwait(false);
             onRestored();
         }
+
         await changed.WaitAsync(_stopping.Token).ConfigureAwait(false);
     }
 
@@ -123,9 +129,10 @@ internal sealed class LeaseChannel(
     {
         try
         {
-            // Subscribe on the primary: the scripts run there, and PUBLISH counts only the subscribers that are connected to the same
-            // server.
-            await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage, CommandFlags.DemandMaster).ConfigureAwait(false);
+            // Subscribe on the primary: the scripts run there, and PUBLISH counts only the subscribers that are
+            // connected to the same server.
+            await connection.GetSubscriber().SubscribeAsync(_channel, OnMessage, CommandFlags.DemandMaster)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (RedisFailure.Of(e) != RedisFailureKind.Final)
         {

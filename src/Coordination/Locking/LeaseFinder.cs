@@ -8,7 +8,9 @@ namespace AspireRedis.Coordination;
 /// <param name="Queue">The first waiters, in the order in which they get the lease.</param>
 internal sealed record BusyLease(LeaseStatus Status, string[] Queue);
 
-/// <summary>Finds the exclusive leases that are in use. A register of leases would slow down each acquisition, so it scans keys.</summary>
+/// <summary>
+/// Finds the exclusive leases that are in use. A register of leases would slow down each acquisition, so it scans keys.
+/// </summary>
 internal sealed class LeaseFinder(RedisDeployment deployment)
 {
     private const int KeysPerScan = 500;
@@ -28,12 +30,14 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
         {
             throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
         }
+
         List<BusyLease> leases = [];
         for (var scans = 0; scans < ScansPerCall && shard < primaries.Count; scans++)
         {
             var reply = await ScanAsync(primaries[shard], position, cancellationToken).ConfigureAwait(false);
             var keys = ((string[])reply[1]!).Select(LeaseKeys.LeaseOfFence).OfType<string>();
-            var found = await Task.WhenAll(keys.Select(key => DescribeAsync(key, cancellationToken))).ConfigureAwait(false);
+            var found = await Task.WhenAll(keys.Select(key => DescribeAsync(key, cancellationToken)))
+                .ConfigureAwait(false);
             leases.AddRange(found.OfType<BusyLease>());
 
             position = (string)reply[0]!;
@@ -47,7 +51,10 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
         return new Page<BusyLease>(leases, next);
     }
 
-    private static Task<RedisResult> ScanAsync(RedisPrimary primary, string position, CancellationToken cancellationToken)
+    private static Task<RedisResult> ScanAsync(
+        RedisPrimary primary,
+        string position,
+        CancellationToken cancellationToken)
     {
         List<object> arguments = [position, "MATCH", "*:fence*", "COUNT", KeysPerScan];
         return primary.RunAsync(
@@ -69,7 +76,11 @@ internal sealed class LeaseFinder(RedisDeployment deployment)
 
             var queue = await deployment.RunAsync(
                 keys.Queue,
-                database => database.SortedSetRangeByRankAsync(keys.Queue, 0, MaxWaiters - 1, flags: CommandFlags.DemandMaster),
+                database => database.SortedSetRangeByRankAsync(
+                    keys.Queue,
+                    0,
+                    MaxWaiters - 1,
+                    flags: CommandFlags.DemandMaster),
                 repeatable: true,
                 cancellationToken).ConfigureAwait(false);
 

@@ -5,7 +5,8 @@ namespace AspireRedis.Coordination;
 /// <inheritdoc cref="ILeaseInspector"/>
 internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspector
 {
-    private static readonly RedisScript s_describe = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
+    private static readonly RedisScript s_describe
+        = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
 
     public async Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
     {
@@ -15,7 +16,11 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
 
     public async Task<LeaseStatus> DescribeAsync(string resource, LeaseKeys keys, CancellationToken cancellationToken)
     {
-        var reply = await deployment.EvaluateAsync(s_describe, [keys.Lease, keys.Queue, keys.Fence], [], cancellationToken)
+        var reply = await deployment.EvaluateAsync(
+            s_describe,
+            [keys.Lease, keys.Queue, keys.Fence],
+            [],
+            cancellationToken)
             .ConfigureAwait(false);
         var value = (string)reply[0]!;
         var ttlMilliseconds = (long)reply[1];
@@ -35,7 +40,8 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
     }
 
     public async Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
-        IEnumerable<string> resources, CancellationToken cancellationToken = default)
+        IEnumerable<string> resources,
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(resources);
 

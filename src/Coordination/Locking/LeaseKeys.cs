@@ -4,13 +4,16 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The Redis keys of a lease. They share a hash tag, so that a script can use all of them in a Redis Cluster.</summary>
+/// <summary>
+/// The Redis keys of a lease. They share a hash tag, so that a script can use all of them in a Redis Cluster.
+/// </summary>
 internal readonly struct LeaseKeys
 {
     private const int MaxNameBytes = 1024;
 
     // The other keys of a lease end with these suffixes, so a lease name with a hash tag must not end with one of them.
-    private static readonly string[] s_reservedSuffixes = [":fence", ":queue", ":holders", ":permits", ":shared", ":semaphore"];
+    private static readonly string[] s_reservedSuffixes
+        = [":fence", ":queue", ":holders", ":permits", ":shared", ":semaphore"];
 
     private readonly string _resource;
     private readonly string _stem;
@@ -22,13 +25,14 @@ internal readonly struct LeaseKeys
         _resource = resource;
         var tagged = HashTag.IndexIn(resource) >= 0;
         _stem = tagged ? resource : AddHashTag(resource);
+
         // "a" and "{a}" are both valid keys. The trailing colon keeps their other keys distinct.
         _end = tagged && resource[0] == '{' && resource[^1] == '}' ? ":" : "";
     }
 
     /// <summary>
-    /// Gets the key that stores the owner and the fencing token. It expires with the lease. Clients that do not use this library use the
-    /// same key.
+    /// Gets the key that stores the owner and the fencing token. It expires with the lease. Clients that do not use
+    /// this library use the same key.
     /// </summary>
     public RedisKey Lease => _resource;
 
@@ -48,7 +52,8 @@ internal readonly struct LeaseKeys
     /// <summary>Returns true if a key may store the last fencing token of a lease.</summary>
     public static bool IsFence(string key)
     {
-        var hasSuffix = key.EndsWith(":fence", StringComparison.Ordinal) || key.EndsWith("}:fence:", StringComparison.Ordinal);
+        var hasSuffix = key.EndsWith(":fence", StringComparison.Ordinal)
+            || key.EndsWith("}:fence:", StringComparison.Ordinal);
         return hasSuffix && HashTag.IndexIn(key) >= 0;
     }
 
@@ -65,13 +70,17 @@ internal readonly struct LeaseKeys
         return Array.Find(candidates, lease => new LeaseKeys(lease).Fence == key);
     }
 
-    /// <exception cref="ArgumentException">The name is empty, too long or reserved, and is not the key of another library.</exception>
+    /// <exception cref="ArgumentException">
+    /// The name is empty, too long or reserved, and is not the key of another library.
+    /// </exception>
     public static void Validate(string resource, LeaseOptions? options = null)
     {
         ArgumentNullException.ThrowIfNull(resource);
+
         if (options is not { UseNameAsKey: true } && FindFault(resource) is { } fault)
         {
-            throw new ArgumentException($"{fault} Use {nameof(LeaseName)}.{nameof(LeaseName.From)} to create a valid name from any text.",
+            throw new ArgumentException(
+                $"{fault} Use {nameof(LeaseName)}.{nameof(LeaseName.From)} to create a valid name from any text.",
                 nameof(resource));
         }
     }
@@ -83,12 +92,15 @@ internal readonly struct LeaseKeys
         {
             return "A lease name must not be empty.";
         }
+
         // A char takes up at most three bytes in UTF-8, so short names need no exact count.
         if (resource.Length > MaxNameBytes / 3 && Encoding.UTF8.GetByteCount(resource) > MaxNameBytes)
         {
             return $"A lease name must not be longer than {MaxNameBytes} bytes.";
         }
-        // The other keys of a lease always have a hash tag. If the lease name has the form "{a}", they also end with a colon.
+
+        // The other keys of a lease always have a hash tag. If the lease name has the form "{a}", they also end with a
+        // colon.
         if (HashTag.IndexIn(resource) < 0)
         {
             return null;
@@ -107,7 +119,9 @@ internal readonly struct LeaseKeys
         return null;
     }
 
-    /// <summary>Returns the part of a name before its hash tag, such as <c>inventory_lock</c>; null if there is none.</summary>
+    /// <summary>
+    /// Returns the part of a name before its hash tag, such as <c>inventory_lock</c>; null if there is none.
+    /// </summary>
     public static string? Family(string resource)
     {
         var family = resource.AsSpan(0, Math.Max(0, HashTag.IndexIn(resource))).TrimEnd(':');
@@ -130,13 +144,14 @@ internal readonly struct LeaseKeys
 public static class LeaseName
 {
     /// <summary>
-    /// Returns the text itself if it is a valid lease name. Otherwise, for example if it is too long, returns <c>sha256:</c> followed by
-    /// the hash of the text.
+    /// Returns the text itself if it is a valid lease name. Otherwise, for example if it is too long, returns
+    /// <c>sha256:</c> followed by the hash of the text.
     /// </summary>
     /// <param name="text">Any text, such as a URL.</param>
     public static string From(string text)
     {
         ArgumentNullException.ThrowIfNull(text);
+
         if (LeaseKeys.FindFault(text) is null)
         {
             return text;

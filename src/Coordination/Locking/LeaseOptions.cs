@@ -3,7 +3,9 @@ namespace AspireRedis.Coordination;
 /// <summary>Provides options for acquiring a lease.</summary>
 public sealed record LeaseOptions
 {
-    /// <summary>The maximum value of <see cref="Ttl"/>. If a holder crashes, other clients have to wait until its lease expires.</summary>
+    /// <summary>
+    /// The maximum value of <see cref="Ttl"/>. If a holder crashes, other clients have to wait until its lease expires.
+    /// </summary>
     public static readonly TimeSpan MaxTtl = TimeSpan.FromHours(1);
 
     internal static readonly LeaseOptions Default = new();
@@ -15,54 +17,57 @@ public sealed record LeaseOptions
     private static readonly TimeSpan s_endless = TimeSpan.FromDays(100_000);
 
     /// <summary>
-    /// Gets or sets the time after which the lease expires if it is not renewed. If the holder crashes, other clients have to wait until
-    /// then. The default is 10 s, and the allowed range is 100 ms to <see cref="MaxTtl"/>.
+    /// Gets or sets the time after which the lease expires if it is not renewed. If the holder crashes, other clients
+    /// have to wait until then. The default is 10 s, and the allowed range is 100 ms to <see cref="MaxTtl"/>.
     /// </summary>
     public TimeSpan Ttl { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Gets or sets a value indicating whether the library renews the lease in the background until you dispose it. The default is true.
+    /// Gets or sets a value indicating whether the library renews the lease in the background until you dispose it. The
+    /// default is true.
     /// </summary>
     public bool AutoRenew { get; set; } = true;
 
     /// <summary>
-    /// Gets the interval between renewals. It must be at most half of <see cref="Ttl"/>, because a lease with less time left is not handed
-    /// off in memory.
+    /// Gets the interval between renewals. It must be at most half of <see cref="Ttl"/>, because a lease with less time
+    /// left is not handed off in memory.
     /// </summary>
     internal TimeSpan RenewalInterval => Ttl / 3;
 
     /// <summary>
     /// Gets or sets the maximum time to wait if the lease is held, up to 30 days. Use zero to try only once, or
-    /// <see cref="Timeout.InfiniteTimeSpan"/> to wait indefinitely. With null, the default, <c>TryAcquireAsync</c> tries once and
-    /// <c>AcquireAsync</c> waits for up to 10 s.
+    /// <see cref="Timeout.InfiniteTimeSpan"/> to wait indefinitely. With null, the default, <c>TryAcquireAsync</c>
+    /// tries once and <c>AcquireAsync</c> waits for up to 10 s.
     /// </summary>
     /// <remarks>
-    /// If Redis does not respond, the call can take up to five seconds longer. It then throws <see cref="RedisOutcomeUnknownException"/> or
-    /// <see cref="RedisUnavailableException"/>. If Redis grants the lease after that, the library releases it. If you set
-    /// <see cref="Durability"/>, the call also waits for the replicas, which takes additional time.
+    /// If Redis does not respond, the call can take up to five seconds longer. It then throws
+    /// <see cref="RedisOutcomeUnknownException"/> or <see cref="RedisUnavailableException"/>. If Redis grants the lease
+    /// after that, the library releases it. If you set <see cref="Durability"/>, the call also waits for the replicas,
+    /// which takes additional time.
     /// </remarks>
     public TimeSpan? WaitTimeout { get; set; }
 
     /// <summary>
-    /// Gets <see cref="WaitTimeout"/> as a value that can be compared and added: zero if it is null, and a very long time if it is
-    /// infinite.
+    /// Gets <see cref="WaitTimeout"/> as a value that can be compared and added: zero if it is null, and a very long
+    /// time if it is infinite.
     /// </summary>
     internal TimeSpan Wait => WaitTimeout == Timeout.InfiniteTimeSpan ? s_endless : WaitTimeout ?? TimeSpan.Zero;
 
     /// <summary>
-    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process has died, the next
-    /// waiter gets the lease after this time. A dead process causes this delay only once, even if it had several waiters. If the network
-    /// stalls for longer right after a hand-off, the new holder loses the lease. The default is 1 s, and the range is 10 ms to 1 minute.
+    /// Gets or sets the time within which a waiter must confirm a lease that was handed to it. If the waiter's process
+    /// has died, the next waiter gets the lease after this time. A dead process causes this delay only once, even if it
+    /// had several waiters. If the network stalls for longer right after a hand-off, the new holder loses the lease.
+    /// The default is 1 s, and the range is 10 ms to 1 minute.
     /// </summary>
     public TimeSpan HandoffTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Gets or sets a value specifying whether acquiring a lease also waits until replicas have received it. The default is
-    /// <see cref="Durability.Memory"/>, which does not wait.
+    /// Gets or sets a value specifying whether acquiring a lease also waits until replicas have received it. The
+    /// default is <see cref="Durability.Memory"/>, which does not wait.
     /// </summary>
     /// <remarks>
-    /// With <see cref="Durability.Replica"/>, the lease survives a failover to a replica that has received it. Acquiring the lease then
-    /// takes an extra round trip to the replicas, but renewing it does not.
+    /// With <see cref="Durability.Replica"/>, the lease survives a failover to a replica that has received it.
+    /// Acquiring the lease then takes an extra round trip to the replicas, but renewing it does not.
     /// </remarks>
     public Durability Durability { get; set; } = Durability.Memory;
 
@@ -71,50 +76,63 @@ public sealed record LeaseOptions
     /// transactions or scripts that check the lease. The default is false.
     /// </summary>
     /// <remarks>
-    /// This option matters only if you have a standby region. If it is true, other clients can acquire an exclusive lease as soon as the
-    /// standby region becomes active, because the former holder can no longer write. If it is false, they must wait until the lease
-    /// expires.
+    /// This option matters only if you have a standby region. If it is true, other clients can acquire an exclusive
+    /// lease as soon as the standby region becomes active, because the former holder can no longer write. If it is
+    /// false, they must wait until the lease expires.
     /// </remarks>
     public bool OnlyFencedWrites { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the Redis key of an exclusive lease is exactly its name. The default is false, so a name
-    /// without a hash tag gets the suffix <c>:{default}</c>, which puts the lease into the default partition.
+    /// Gets or sets a value indicating whether the Redis key of an exclusive lease is exactly its name. The default is
+    /// false, so a name without a hash tag gets the suffix <c>:{default}</c>, which puts the lease into the default
+    /// partition.
     /// </summary>
     /// <remarks>
-    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same value. Any
-    /// text is then a valid name. While another library holds the lock, waiters poll it every 100 to 300 ms.
+    /// Use true to share a lock with clients that do not use this library. All callers of one lease must use the same
+    /// value. Any text is then a valid name. While another library holds the lock, waiters poll it every 100 to 300 ms.
     /// </remarks>
     public bool UseNameAsKey { get; set; }
 
     /// <summary>Gets the number of permits to take from a concurrency limit.</summary>
     internal int Weight { get; set; } = 1;
 
-    /// <summary>Gets a value indicating whether a full Redis must grant the lease, because its holder frees memory.</summary>
+    /// <summary>
+    /// Gets a value indicating whether a full Redis must grant the lease, because its holder frees memory.
+    /// </summary>
     internal bool EvenIfFull { get; init; }
 
     internal void Validate()
     {
         if (Durability == Durability.Region)
         {
-            throw Invalid(nameof(Durability), Durability, "cannot be Region: a lease belongs to one region, unlike the writes under it");
+            throw Invalid(
+                nameof(Durability),
+                Durability,
+                "cannot be Region: a lease belongs to one region, unlike the writes under it");
         }
+
         if (!Enum.IsDefined(Durability))
         {
             throw Invalid(nameof(Durability), Durability, "is unknown");
         }
+
         if (HandoffTimeout < TimeSpan.FromMilliseconds(10) || HandoffTimeout > TimeSpan.FromMinutes(1))
         {
             throw Invalid(nameof(HandoffTimeout), HandoffTimeout, "must be between 10 ms and a minute");
         }
+
         if (Ttl < TimeSpan.FromMilliseconds(100) || Ttl > MaxTtl)
         {
             throw Invalid(nameof(Ttl), Ttl, $"must be between 100 ms and {MaxTtl}");
         }
+
         if (WaitTimeout is { } timeout && timeout != Timeout.InfiniteTimeSpan
             && (timeout < TimeSpan.Zero || timeout > TimeSpan.FromDays(30)))
         {
-            throw Invalid(nameof(WaitTimeout), timeout, "must be between zero and 30 days, or Timeout.InfiniteTimeSpan");
+            throw Invalid(
+                nameof(WaitTimeout),
+                timeout,
+                "must be between zero and 30 days, or Timeout.InfiniteTimeSpan");
         }
 
         static ArgumentOutOfRangeException Invalid(string option, object value, string rule)

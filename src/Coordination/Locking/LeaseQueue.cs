@@ -11,17 +11,19 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Acquires, renews and releases leases of one kind. Safe for concurrent use.</summary>
 /// <remarks>
-/// If a lease is held, the caller joins a queue in Redis and waits for a message that hands the lease to it. If the message is lost, the
-/// caller tries again when the current lease expires.
+/// If a lease is held, the caller joins a queue in Redis and waits for a message that hands the lease to it. If the
+/// message is lost, the caller tries again when the current lease expires.
 /// <para>
-/// Two shortcuts save a round trip. First, a waiter gets its fencing token when it joins the queue. It can therefore use the lease as soon
-/// as the message arrives, and confirm it in the background. Second, if the next waiter is in the same process, the holder hands the lease
-/// to it in memory. Both shortcuts preserve the order, because only the first waiter in the queue can get the lease.
+/// Two shortcuts save a round trip. First, a waiter gets its fencing token when it joins the queue. It can therefore
+/// use the lease as soon as the message arrives, and confirm it in the background. Second, if the next waiter is in the
+/// same process, the holder hands the lease to it in memory. Both shortcuts preserve the order, because only the first
+/// waiter in the queue can get the lease.
 /// </para>
 /// </remarks>
 internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 {
-    // After a lost message, this many waiters retry one after another. Those further back in the queue all retry at the same time.
+    // After a lost message, this many waiters retry one after another. Those further back in the queue all retry at the
+    // same time.
     private const int MaxStagger = 10;
 
     // Limits memory use during a long outage. Further leases are not released, but expire on their own.
@@ -33,7 +35,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     // Other libraries send no message when they release a lock.
     private static readonly TimeSpan s_foreignPollInterval = TimeSpan.FromMilliseconds(100);
 
-    // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to reply.
+    // The additional time to wait for a reply. On a busy machine, even a healthy server can take more than a second to
+    // reply.
     private static readonly TimeSpan s_replyTimeout = RedisPrimary.DefaultRetryTimeout;
 
     private readonly RedisDeployment _deployment;
@@ -43,6 +46,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private readonly DurableWriter? _writer;
     private readonly string _id = Guid.NewGuid().ToString("N");
     private readonly ConcurrentDictionary<string, LeaseWaiter> _waiters = new(StringComparer.Ordinal);
+
     // Each shard has its own channel, because PUBLISH in a script counts only the subscribers on its own server.
     private readonly ConcurrentDictionary<int, LeaseChannel> _channels = new();
     private readonly ConcurrentDictionary<string, bool> _watchedHandoffs = new(StringComparer.Ordinal);
@@ -52,7 +56,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     private volatile bool _disposed;
 
     public LeaseQueue(
-        RedisDeployment deployment, LeaseScript script, TimeProvider clock, LeaseTelemetry telemetry, DurableWriter? writer = null)
+        RedisDeployment deployment,
+        LeaseScript script,
+        TimeProvider clock,
+        LeaseTelemetry telemetry,
+        DurableWriter? writer = null)
     {
         _deployment = deployment;
         _script = script;
@@ -61,7 +69,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         _writer = writer;
     }
 
-    public Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
+    public Task<ILease?> TryAcquireAsync(
+        string resource,
+        LeaseOptions? options = null,
+        CancellationToken cancellationToken = default)
         => TryAcquireAsync(resource, options, obstacle: null, cancellationToken);
 
     /// <param name="resource">The name of the lease.</param>
@@ -70,7 +81,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <inheritdoc cref="ILeaseProvider.TryAcquireAsync"/>
     public Task<ILease?> TryAcquireAsync(
-        string resource, LeaseOptions? options, StrongBox<string?>? obstacle, CancellationToken cancellationToken)
+        string resource,
+        LeaseOptions? options,
+        StrongBox<string?>? obstacle,
+        CancellationToken cancellationToken)
     {
         // Copies the options, because the lease reads them for as long as it is held.
         options = options is null ? LeaseOptions.Default : options with { };
@@ -90,8 +104,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>
-    /// Ends all waits with an <see cref="ObjectDisposedException"/> and removes the waiters from their queues. Leases that are held remain
-    /// valid.
+    /// Ends all waits with an <see cref="ObjectDisposedException"/> and removes the waiters from their queues. Leases
+    /// that are held remain valid.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -99,6 +113,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             return;
         }
+
         _disposed = true;
         var closed = _waiters.Values.Where(waiter => waiter.TryClose());
         await Task.WhenAll(closed.Select(ReleaseAsync)).ConfigureAwait(false);
@@ -113,14 +128,19 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         if (durability != Durability.Memory && _writer is null)
         {
             throw new ArgumentException(
-                $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Durability)} must be Memory for shared leases and semaphores.");
+                $"{nameof(LeaseOptions)}.{nameof(LeaseOptions.Durability)} must be Memory for shared leases and "
+                + "semaphores.");
         }
     }
 
     private void ThrowIfDisposed() => ObjectDisposedException.ThrowIf(_disposed, typeof(ILeaseProvider));
 
     private async Task<ILease?> AcquireAsync(
-        string resource, LeaseOptions options, StrongBox<string?>? obstacle, Activity? activity, CancellationToken cancellationToken)
+        string resource,
+        LeaseOptions options,
+        StrongBox<string?>? obstacle,
+        Activity? activity,
+        CancellationToken cancellationToken)
     {
         var start = _clock.GetTimestamp();
         var keys = _script.KeysOf(resource, options);
@@ -128,16 +148,22 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         var connection = Connect(primary);
         var channel = ChannelAt(Math.Max(0, primary.Index));
         var waiter = new LeaseWaiter(resource, keys, NewOwner(primary, options), options);
-        // Register the waiter before the first attempt, because the message can arrive before the reply. Keep it registered until the lease
-        // is released: if a message names an unknown owner, this provider releases the lease.
+
+        // Register the waiter before the first attempt, because the message can arrive before the reply. Keep it
+        // registered until the lease is released: if a message names an unknown owner, this provider releases the
+        // lease.
         _waiters[waiter.Owner] = waiter;
         try
         {
             var mayWait = options.Wait > TimeSpan.Zero;
-            // The first attempt joins the queue only if the subscription already exists. A process without contention never needs one.
+
+            // The first attempt joins the queue only if the subscription already exists. A process without contention
+            // never needs one.
             var enqueue = mayWait && channel.IsListening(connection);
+
             // The Redis client times out after this time anyway, so a longer timeout needs no timer of its own.
-            var clientTimeout = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
+            var clientTimeout = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(
+                connection.TimeoutMilliseconds);
             var timeout = options.Wait + s_replyTimeout;
             var attemptTimeout = timeout < clientTimeout ? timeout : Timeout.InfiniteTimeSpan;
             var reply = await AttemptAsync(waiter, enqueue, attemptTimeout, cancellationToken).ConfigureAwait(false);
@@ -149,12 +175,15 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     obstacle?.Value = waiter.Obstacle;
                     return null;
                 }
+
                 if (!enqueue)
                 {
-                    // Subscribe before joining the queue. Otherwise, the message that hands the lease to this call could be missed.
+                    // Subscribe before joining the queue. Otherwise, the message that hands the lease to this call
+                    // could be missed.
                     var remaining = timeout - _clock.GetElapsedTime(start);
                     await ListenAsync(channel, connection, remaining, cancellationToken).ConfigureAwait(false);
                 }
+
                 AcquireReply? queued = enqueue ? reply : null;
                 if (!await WaitAsync(waiter, queued, start, activity, cancellationToken).ConfigureAwait(false))
                 {
@@ -162,10 +191,12 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     return null;
                 }
             }
+
             if (options.Durability != Durability.Memory)
             {
                 await ReplicateAsync(waiter, cancellationToken).ConfigureAwait(false);
             }
+
             return new LeaseHandle(waiter.Lease!);
         }
         catch
@@ -185,13 +216,19 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     /// <summary>Waits in the queue until the waiter gets its lease.</summary>
     /// <param name="waiter">The waiter.</param>
-    /// <param name="queued">The reply to the attempt that joined the queue; null if the waiter has not joined it yet.</param>
+    /// <param name="queued">
+    /// The reply to the attempt that joined the queue; null if the waiter has not joined it yet.
+    /// </param>
     /// <param name="start">The time at which the call started.</param>
     /// <param name="activity">The span of the call.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <returns>true if the waiter got its lease; false if <see cref="LeaseOptions.WaitTimeout"/> expired.</returns>
     private async Task<bool> WaitAsync(
-        LeaseWaiter waiter, AcquireReply? queued, long start, Activity? activity, CancellationToken cancellationToken)
+        LeaseWaiter waiter,
+        AcquireReply? queued,
+        long start,
+        Activity? activity,
+        CancellationToken cancellationToken)
     {
         var options = waiter.Options;
         var isWaiting = false;
@@ -214,6 +251,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                         activity?.SetTag("redis.lock.handed_over", reply.WasHandedOff);
                         return true;
                     }
+
                     if (!isWaiting)
                     {
                         isWaiting = true;
@@ -221,10 +259,11 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     }
                     else if (reply.WasQueued && !isResynchronising)
                     {
-                        // This call lost its position in the queue, because of a failover or because it confirmed a hand-off too late.
-                        // Other waiters in this process may have lost theirs too.
+                        // This call lost its position in the queue, because of a failover or because it confirmed a
+                        // hand-off too late. Other waiters in this process may have lost theirs too.
                         Resynchronise(waiter.Resource);
                     }
+
                     sleep = RetryDelayOf(reply, options);
                 }
                 catch (RedisOutcomeUnknownException e)
@@ -235,21 +274,28 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                         // The lease arrived at the last moment.
                         continue;
                     }
+
                     _ = ReleaseAsync(waiter);
                     return false;
                 }
                 catch (Exception e) when (isWaiting && IsWorthRetrying(e) && Remaining() > TimeSpan.Zero)
                 {
-                    // Redis is unavailable, for example during a failover. The next attempt uses the same owner id, so it finds any lease
-                    // or queue position that this attempt obtained. The channel wakes this call when the connection is restored.
-                    _telemetry.Logger.LogDebug(e, "An attempt to acquire the lease {Resource} failed and will be retried.", waiter.Resource);
+                    // Redis is unavailable, for example during a failover. The next attempt uses the same owner id, so
+                    // it finds any lease or queue position that this attempt obtained. The channel wakes this call when
+                    // the connection is restored.
+                    _telemetry.Logger.LogDebug(
+                        e,
+                        "An attempt to acquire the lease {Resource} failed and will be retried.",
+                        waiter.Resource);
                     sleep = options.HandoffTimeout;
                 }
+
                 var remaining = Remaining();
                 if (remaining > TimeSpan.Zero)
                 {
                     await waiter.WaitAsync(Min(sleep, remaining), _clock, cancellationToken).ConfigureAwait(false);
                 }
+
                 if (Remaining() <= TimeSpan.Zero && !waiter.IsWoken && waiter.TryClose())
                 {
                     // If Redis does not respond, the caller should not have to wait much longer than its timeout.
@@ -258,6 +304,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                     return false;
                 }
             }
+
             activity?.SetTag("redis.lock.handed_over", true);
             ObjectDisposedException.ThrowIf(waiter.Lease is null, typeof(ILeaseProvider));
             return true;
@@ -285,13 +332,18 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>
-    /// Sends one request for the lease. If Redis grants the lease, <see cref="LeaseWaiter.Lease"/> is set when this method returns.
+    /// Sends one request for the lease. If Redis grants the lease, <see cref="LeaseWaiter.Lease"/> is set when this
+    /// method returns.
     /// </summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<AcquireReply> AttemptAsync(
-        LeaseWaiter waiter, bool enqueue, TimeSpan timeout, CancellationToken cancellationToken)
+        LeaseWaiter waiter,
+        bool enqueue,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
+
         // Read the clock before sending the request, because Redis starts the TTL later.
         var sentAt = _clock.GetTimestamp();
         var call = _script.RunAsync("acquire", waiter, enqueue);
@@ -313,6 +365,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             result = await call.ConfigureAwait(false);
         }
+
         var reply = AcquireReply.Read(result);
         if (reply.FencingToken is { } token)
         {
@@ -372,8 +425,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>
-    /// Renews the lease, and waits until replicas have received the renewal. Because replicas receive writes in order, they then also have
-    /// the lease.
+    /// Renews the lease, and waits until replicas have received the renewal. Because replicas receive writes in order,
+    /// they then also have the lease.
     /// </summary>
     /// <exception cref="LeaseLostException">The lease was lost before the replicas acknowledged it.</exception>
     /// <exception cref="NotDurableException">Too few replicas acknowledged the lease in time.</exception>
@@ -390,10 +443,13 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             lease.Lose();
             throw new LeaseLostException(lease.Resource);
         }
+
         lease.ExtendTo(Lease.ValidUntil(_clock, sentAt, waiter.Options.Ttl));
     }
 
-    /// <summary>Handles a message that hands a lease to an owner of this provider. The owner must confirm the lease in time.</summary>
+    /// <summary>
+    /// Handles a message that hands a lease to an owner of this provider. The owner must confirm the lease in time.
+    /// </summary>
     private void OnHandedOff(string resource, string owner, long fencingToken, TimeSpan handoffTimeout)
     {
         if (Find(owner) is not { } waiter)
@@ -415,8 +471,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
         Lease? Create(long queuedAt)
         {
-            // The exact time of the hand-off is unknown, but it was after the waiter joined the queue. It is therefore safe to measure the
-            // timeout from that earlier time.
+            // The exact time of the hand-off is unknown, but it was after the waiter joined the queue. It is therefore
+            // safe to measure the timeout from that earlier time.
             var now = _clock.GetTimestamp();
             var until = Math.Min(
                 Lease.ValidUntil(_clock, queuedAt, handoffTimeout),
@@ -432,25 +488,32 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         }
     }
 
-    /// <summary>Hands the lease to the next waiter in memory, without a round trip, if that waiter is in this process.</summary>
+    /// <summary>
+    /// Hands the lease to the next waiter in memory, without a round trip, if that waiter is in this process.
+    /// </summary>
     /// <remarks>
-    /// Redis still regards the old owner as the holder until the new owner has confirmed the lease. The new owner must therefore not rely
-    /// on the lease for longer than the old owner could.
+    /// Redis still regards the old owner as the holder until the new owner has confirmed the lease. The new owner must
+    /// therefore not rely on the lease for longer than the old owner could.
     /// </remarks>
     private bool TryHandOffLocally(LeaseWaiter waiter, QueuedLease lease)
     {
-        // Redis would still accept an unanswered write of the old owner, although the new owner has already begun its work.
+        // Redis would still accept an unanswered write of the old owner, although the new owner has already begun its
+        // work.
         if (waiter is not { IsConfirmed: true, Successor: { } successor } || lease.HasUnansweredWrites)
         {
             return false;
         }
+
         var token = successor.QueueToken;
         var remaining = lease.Remaining;
-        // If the lease is about to expire, its renewal is late and something is wrong. In that case, let Redis hand off the lease.
+
+        // If the lease is about to expire, its renewal is late and something is wrong. In that case, let Redis hand off
+        // the lease.
         if (token <= lease.FencingToken || remaining < waiter.Options.Ttl / 2 || !successor.TryHandOff(token, Create))
         {
             return false;
         }
+
         _waiters.TryRemove(waiter.Owner, out _);
         _telemetry.HandedOff(isLocal: true);
         successor.Lease!.RenewNow();
@@ -473,6 +536,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             return false;
         }
+
         OnConfirmed(waiter, (string?)reply);
         return true;
     }
@@ -485,8 +549,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>
-    /// Releases a lease, or removes a waiter from the queue. Never throws: if Redis is unavailable, the release is retried in the
-    /// background.
+    /// Releases a lease, or removes a waiter from the queue. Never throws: if Redis is unavailable, the release is
+    /// retried in the background.
     /// </summary>
     private async Task ReleaseAsync(LeaseWaiter waiter)
     {
@@ -496,10 +560,12 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             return;
         }
+
         if (waiter.Lease is { } lease)
         {
             _telemetry.ReleaseFailed(lease);
         }
+
         if (_unreleased.Count < MaxUnreleased)
         {
             _unreleased.Enqueue((waiter, _clock.GetTimestamp()));
@@ -520,6 +586,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                 && !await TryReleaseAsync(next.Waiter).ConfigureAwait(false))
             {
                 await Task.Delay(s_releaseRetryInterval, _clock).ConfigureAwait(false);
+
                 // Continue with another lease, because its server may be available.
                 _unreleased.Enqueue(next);
                 _unreleased.TryDequeue(out next);
@@ -534,14 +601,16 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             if (waiter.Attempt is { IsCompleted: false } attempt)
             {
-                // The client may still retry this attempt. If the attempt acquired the lease after the release, nobody would use the lease.
+                // The client may still retry this attempt. If the attempt acquired the lease after the release, nobody
+                // would use the lease.
                 await attempt.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
+
             var reply = await _script.RunAsync("release", waiter).ConfigureAwait(false);
             if (reply.Resp2Type != ResultType.Integer && reply.Length > 0)
             {
-                // The reply names the next owners. For owners in this process, use the reply instead of the message, because messages can
-                // be lost.
+                // The reply names the next owners. For owners in this process, use the reply instead of the message,
+                // because messages can be lost.
                 for (var i = 0; i < reply.Length; i += 2)
                 {
                     var owner = (string)reply[i]!;
@@ -550,20 +619,26 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
                         OnHandedOff(waiter.Resource, owner, (long)reply[i + 1], waiter.Options.HandoffTimeout);
                     }
                 }
+
                 _ = Background.Start(() => WatchHandoffAsync(waiter));
             }
+
             return true;
         }
         catch (Exception e)
         {
-            _telemetry.Logger.LogDebug(e, "{Owner} could not release the lease {Resource}.", waiter.Owner, waiter.Resource);
+            _telemetry.Logger.LogDebug(
+                e,
+                "{Owner} could not release the lease {Resource}.",
+                waiter.Owner,
+                waiter.Resource);
             return e is ObjectDisposedException;
         }
     }
 
     /// <summary>
-    /// Checks whether the next waiter confirms the lease in time. If it does not, Redis hands the lease to the waiter behind it. Without
-    /// this check, the other waiters would not try again until the previous lease was due to expire.
+    /// Checks whether the next waiter confirms the lease in time. If it does not, Redis hands the lease to the waiter
+    /// behind it. Without this check, the other waiters would not try again until the previous lease was due to expire.
     /// </summary>
     private async Task WatchHandoffAsync(LeaseWaiter formerHolder)
     {
@@ -581,7 +656,10 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             }
             catch (Exception e)
             {
-                _telemetry.Logger.LogDebug(e, "Could not check whether a waiter confirmed the lease {Resource}.", formerHolder.Resource);
+                _telemetry.Logger.LogDebug(
+                    e,
+                    "Could not check whether a waiter confirmed the lease {Resource}.",
+                    formerHolder.Resource);
                 return;
             }
         }
@@ -600,7 +678,9 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns true if the holder does not come from <see cref="NewOwner"/>, and so belongs to another library.</summary>
+    /// <summary>
+    /// Returns true if the holder does not come from <see cref="NewOwner"/>, and so belongs to another library.
+    /// </summary>
     private bool IsForeign(string? holder, LeaseOptions options)
     {
         if (!options.UseNameAsKey || !_script.IsExclusive)
@@ -618,8 +698,9 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     /// <summary>Returns a unique owner id for a call.</summary>
     /// <remarks>
-    /// Scripts parse this id. The first 32 characters identify the provider. If all of the owner's writes have a fencing token, <c>!</c>
-    /// and the region follow. If the provider uses a channel prefix, <c>@</c> and the prefix in hexadecimal follow.
+    /// Scripts parse this id. The first 32 characters identify the provider. If all of the owner's writes have a
+    /// fencing token, <c>!</c> and the region follow. If the provider uses a channel prefix, <c>@</c> and the prefix in
+    /// hexadecimal follow.
     /// </remarks>
     private string NewOwner(RedisPrimary primary, LeaseOptions options)
     {
@@ -628,6 +709,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         {
             owner += $"!{guard.OwnerTag}";
         }
+
         var prefix = _deployment.ChannelPrefix;
         if (prefix.Length > 0)
         {
@@ -637,10 +719,12 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         return owner;
     }
 
-    /// <summary>Returns the first 32 characters of the owner ids for a shard, which are also part of the channel name.</summary>
+    /// <summary>
+    /// Returns the first 32 characters of the owner ids for a shard, which are also part of the channel name.
+    /// </summary>
     /// <remarks>
-    /// Each shard needs its own channel, because the nodes of a cluster forward messages to each other. With a shared channel, each message
-    /// would arrive once per shard.
+    /// Each shard needs its own channel, because the nodes of a cluster forward messages to each other. With a shared
+    /// channel, each message would arrive once per shard.
     /// </remarks>
     private string ProviderIdAt(int shard)
         => shard == 0 ? _id : string.Create(CultureInfo.InvariantCulture, $"{_id.AsSpan(0, 30)}{shard & 0xff:x2}");
@@ -664,11 +748,15 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
 
     /// <exception cref="RedisUnavailableException">The server did not confirm the subscription.</exception>
     private async Task ListenAsync(
-        LeaseChannel channel, IConnectionMultiplexer connection, TimeSpan timeout, CancellationToken cancellationToken)
+        LeaseChannel channel,
+        IConnectionMultiplexer connection,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
     {
         try
         {
-            await channel.ListenAsync(connection).WaitAsync(ClampToTimer(timeout), _clock, cancellationToken).ConfigureAwait(false);
+            await channel.ListenAsync(connection).WaitAsync(ClampToTimer(timeout), _clock, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (TimeoutException e) when (e is not RedisTimeoutException)
         {
@@ -690,7 +778,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
     }
 
     /// <summary>Limits a time to the range that timers accept. No attempt takes longer than a day.</summary>
-    private static TimeSpan ClampToTimer(TimeSpan time) => time > TimeSpan.Zero ? Min(time, TimeSpan.FromDays(1)) : TimeSpan.Zero;
+    private static TimeSpan ClampToTimer(TimeSpan time)
+        => time > TimeSpan.Zero ? Min(time, TimeSpan.FromDays(1)) : TimeSpan.Zero;
 
     private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
@@ -706,16 +795,19 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         public bool HasUnansweredWrites => Interlocked.CompareExchange(ref _unansweredWrites, 0, 0) > 0;
 
         /// <summary>
-        /// Returns the lease behind a handle if a script on <paramref name="deployment"/> can check it with <c>is-holder.lua</c>;
-        /// otherwise, null.
+        /// Returns the lease behind a handle if a script on <paramref name="deployment"/> can check it with
+        /// <c>is-holder.lua</c>; otherwise, null.
         /// </summary>
         public static QueuedLease? Of(ILease handle, RedisDeployment deployment)
             => handle is ILeaseHandle { Lease: QueuedLease lease } && lease.IsExclusiveOn(deployment) ? lease : null;
 
         /// <summary>
-        /// Registers a write under this lease. Call <see cref="EndWrite"/> only when the write can no longer reach Redis.
+        /// Registers a write under this lease. Call <see cref="EndWrite"/> only when the write can no longer reach
+        /// Redis.
         /// </summary>
-        /// <returns>The holder, in the format of <c>is-holder.lua</c>; null if the lease was lost or released.</returns>
+        /// <returns>
+        /// The holder, in the format of <c>is-holder.lua</c>; null if the lease was lost or released.
+        /// </returns>
         public string? TryBeginWrite()
         {
             // Count first. Otherwise, another thread could hand off the lease between the check and the count.
@@ -734,6 +826,7 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
         protected override Task ReleaseAsync()
             => queue.TryHandOffLocally(waiter, this) ? Task.CompletedTask : queue.ReleaseAsync(waiter);
 
-        private bool IsExclusiveOn(RedisDeployment deployment) => queue._script.IsExclusive && queue._deployment == deployment;
+        private bool IsExclusiveOn(RedisDeployment deployment)
+            => queue._script.IsExclusive && queue._deployment == deployment;
     }
 }

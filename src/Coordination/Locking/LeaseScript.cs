@@ -5,8 +5,9 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs the Lua script for one kind of lease: <c>lease.lua</c> for exclusive leases, and <c>permits.lua</c> for leases with several
-/// holders. Both scripts support the same operations, which are documented in each script. Every call can safely be repeated.
+/// Runs the Lua script for one kind of lease: <c>lease.lua</c> for exclusive leases, and <c>permits.lua</c> for leases
+/// with several holders. Both scripts support the same operations, which are documented in each script. Every call can
+/// safely be repeated.
 /// </summary>
 internal sealed class LeaseScript
 {
@@ -18,6 +19,7 @@ internal sealed class LeaseScript
     private readonly string? _kind;
     private readonly RedisValue _wanted;
     private readonly int _limit;
+
     // Combines concurrent calls into one request. permits.lua does not support this.
     private readonly ScriptGroup? _group;
     private readonly ScriptGroup? _groupIfFull;
@@ -41,8 +43,8 @@ internal sealed class LeaseScript
     /// <param name="deployment">The deployment that stores the leases.</param>
     /// <param name="kind">A part of the Redis keys that lets leases of different kinds have the same name.</param>
     /// <param name="wanted">
-    /// <c>x</c> for exclusive leases, <c>s</c> for shared leases, or <c>n</c> for the numbered permits of a semaphore. If this is null, a
-    /// call takes <see cref="LeaseOptions.Weight"/> permits from a concurrency limit.
+    /// <c>x</c> for exclusive leases, <c>s</c> for shared leases, or <c>n</c> for the numbered permits of a semaphore.
+    /// If this is null, a call takes <see cref="LeaseOptions.Weight"/> permits from a concurrency limit.
     /// </param>
     /// <param name="limit">The maximum number of permits in use. It is ignored for exclusive and shared leases.</param>
     public LeaseScript(RedisDeployment deployment, string kind, string? wanted, int limit = 0)
@@ -97,6 +99,7 @@ internal sealed class LeaseScript
             var wanted = _wanted.IsNull ? options.Weight : _wanted;
             return [operation, waiter.Owner, timeout, ttl, wanted, _limit, waiter.Resource];
         }
+
         return [operation, HolderOf(waiter), timeout, ttl];
     }
 
@@ -118,12 +121,14 @@ internal sealed class LeaseScript
     public ValueTask<RedisResult> RunAsync(string operation, LeaseWaiter waiter, bool enqueue = true)
     {
         var arguments = Arguments(operation, waiter, enqueue);
+
         // A full Redis accepts no new waiters, but must still serve those in the queue.
         var evenIfFull = waiter.Options.EvenIfFull || operation == "reassign";
         if (_deployment.PrimaryOf(waiter.Keys).Guard is { } guard)
         {
             return RunInRegionAsync(guard, waiter.Keys, arguments, evenIfFull);
         }
+
         return SendAsync(waiter.Keys, arguments, evenIfFull);
     }
 
@@ -134,11 +139,18 @@ internal sealed class LeaseScript
         {
             return group.CallAsync(_deployment, keys, arguments);
         }
+
         return _deployment.PrimaryOf(keys).EvaluateAsync(evenIfFull ? Script.EvenIfFull : Script, keys, arguments);
     }
 
-    /// <summary>Sends a call. Retries it while a planned switchover between regions briefly blocks new leases.</summary>
-    private async ValueTask<RedisResult> RunInRegionAsync(IWriteGuard guard, RedisKey[] keys, RedisValue[] arguments, bool evenIfFull)
+    /// <summary>
+    /// Sends a call. Retries it while a planned switchover between regions briefly blocks new leases.
+    /// </summary>
+    private async ValueTask<RedisResult> RunInRegionAsync(
+        IWriteGuard guard,
+        RedisKey[] keys,
+        RedisValue[] arguments,
+        bool evenIfFull)
     {
         var start = Stopwatch.GetTimestamp();
         while (true)
@@ -174,7 +186,9 @@ internal readonly record struct AcquireReply
     /// <summary>Gets the time until the current lease expires.</summary>
     public TimeSpan ExpiresIn { get; private init; }
 
-    /// <summary>Gets a value indicating whether the key of the lease has no expiry, which the library always sets.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the key of the lease has no expiry, which the library always sets.
+    /// </summary>
     public bool NeverExpires { get; private init; }
 
     /// <summary>Gets the zero-based position in the queue; -1 if the caller is not in the queue.</summary>
@@ -184,8 +198,8 @@ internal readonly record struct AcquireReply
     public bool WasQueued { get; private init; }
 
     /// <summary>
-    /// Gets the fencing token that the waiter will have when it gets the lease. The value is 0 if leases of this kind get their tokens only
-    /// when they are granted. Such leases are never handed off in memory.
+    /// Gets the fencing token that the waiter will have when it gets the lease. The value is 0 if leases of this kind
+    /// get their tokens only when they are granted. Such leases are never handed off in memory.
     /// </summary>
     public long QueueToken { get; private init; }
 
@@ -198,6 +212,7 @@ internal readonly record struct AcquireReply
         {
             return new AcquireReply { FencingToken = (long)reply };
         }
+
         if ((int)reply[0] == 1)
         {
             return new AcquireReply
@@ -208,13 +223,15 @@ internal readonly record struct AcquireReply
                 Permit = reply.Length > 4 ? (int)reply[4] : 0,
             };
         }
+
         var ttlMilliseconds = (long)reply[1];
         var holder = (string)reply[5]!;
         var colon = holder.LastIndexOf(':');
         var owner = colon > 0 ? holder[..colon] : null;
         return new AcquireReply
         {
-            // A client that does not use this library may set a lease that never expires. In that case, check again after the maximum TTL.
+            // A client that does not use this library may set a lease that never expires. In that case, check again
+            // after the maximum TTL.
             ExpiresIn = ttlMilliseconds < 0 ? LeaseOptions.MaxTtl : TimeSpan.FromMilliseconds(ttlMilliseconds + 1),
             NeverExpires = ttlMilliseconds < 0,
             QueuePosition = (int)reply[2],

@@ -21,14 +21,17 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
     /// <summary>Gets the lease with the given name.</summary>
     /// <exception cref="KeyNotFoundException">The set has no lease with this name.</exception>
     public ILease this[string resource]
-        => _leases.Find(lease => lease.Resource == resource) ?? throw new KeyNotFoundException($"The set has no lease '{resource}'.");
+        => _leases.Find(lease => lease.Resource == resource)
+            ?? throw new KeyNotFoundException($"The set has no lease '{resource}'.");
 
     /// <inheritdoc/>
     public IEnumerator<ILease> GetEnumerator() => _leases.GetEnumerator();
 
     IEnumerator IEnumerable.GetEnumerator() => GetEnumerator();
 
-    /// <summary>Releases all leases. Does not throw if Redis is unavailable; the leases then expire on their own.</summary>
+    /// <summary>
+    /// Releases all leases. Does not throw if Redis is unavailable; the leases then expire on their own.
+    /// </summary>
     public ValueTask DisposeAsync()
     {
         var releases = _leases.Select(lease => lease.DisposeAsync().AsTask());
@@ -36,7 +39,10 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
     }
 
     internal static async Task<LeaseSet> AcquireAsync(
-        ILeaseProvider provider, IEnumerable<string> resources, LeaseOptions options, CancellationToken cancellationToken)
+        ILeaseProvider provider,
+        IEnumerable<string> resources,
+        LeaseOptions options,
+        CancellationToken cancellationToken)
     {
         options = options with { WaitTimeout = options.WaitTimeout ?? LeaseOptions.DefaultOfAcquire.WaitTimeout };
         options.Validate();
@@ -54,10 +60,14 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
                     timeout = remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
                 }
 
-                var lease = await provider.AcquireAsync(resource, options with { WaitTimeout = timeout }, cancellationToken)
+                var lease = await provider.AcquireAsync(
+                    resource,
+                    options with { WaitTimeout = timeout },
+                    cancellationToken)
                     .ConfigureAwait(false);
                 set._leases.Add(lease);
             }
+
             return set;
         }
         catch

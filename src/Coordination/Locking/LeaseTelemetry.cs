@@ -5,31 +5,43 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Records the spans, metrics and log messages for one kind of lease. Spans and logs include the name of the lease. Metrics do not, because
-/// the number of different names is unlimited.
+/// Records the spans, metrics and log messages for one kind of lease. Spans and logs include the name of the lease.
+/// Metrics do not, because the number of different names is unlimited.
 /// </summary>
 internal sealed class LeaseTelemetry(string kind, ILogger logger)
 {
     private static readonly Counter<long> s_acquisitions = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.acquisitions", "{acquisition}", "Attempts to acquire a lease, by outcome.");
+        "redis.lock.acquisitions",
+        "{acquisition}",
+        "Attempts to acquire a lease, by outcome.");
 
     private static readonly Counter<long> s_handoffs = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.handovers", "{handover}", "Leases that a holder handed to a waiter.");
+        "redis.lock.handovers",
+        "{handover}",
+        "Leases that a holder handed to a waiter.");
 
     private static readonly Histogram<double> s_wait = CoordinationDiagnostics.Duration(
-        "redis.lock.wait.duration", "Time that callers took to acquire a lease, or to give up.");
+        "redis.lock.wait.duration",
+        "Time that callers took to acquire a lease, or to give up.");
 
     private static readonly Histogram<double> s_hold = CoordinationDiagnostics.Duration(
-        "redis.lock.hold.duration", "Time for which leases were held.");
+        "redis.lock.hold.duration",
+        "Time for which leases were held.");
 
     private static readonly Counter<long> s_contentions = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.contentions", "{contention}", "Callers that had to wait for a lease.");
+        "redis.lock.contentions",
+        "{contention}",
+        "Callers that had to wait for a lease.");
 
     private static readonly Counter<long> s_lost = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.lost", "{lease}", "Leases that were lost while they were held.");
+        "redis.lock.lost",
+        "{lease}",
+        "Leases that were lost while they were held.");
 
     private static readonly Counter<long> s_fenceRejections = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.lock.fence.rejections", "{write}", "Writes that were rejected because of a stale fencing token.");
+        "redis.lock.fence.rejections",
+        "{write}",
+        "Writes that were rejected because of a stale fencing token.");
 
     private static readonly KeyValuePair<string, object?> s_local = new("redis.lock.handover.scope", "process");
     private static readonly KeyValuePair<string, object?> s_remote = new("redis.lock.handover.scope", "server");
@@ -41,14 +53,18 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
 
     public ILogger Logger { get; } = logger;
 
-    /// <summary>Gets a value indicating whether the application collects the spans or metrics of <see cref="AcquireAsync"/>.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the application collects the spans or metrics of <see cref="AcquireAsync"/>.
+    /// </summary>
     public static bool IsEnabled
         => CoordinationDiagnostics.ActivitySource.HasListeners() || s_acquisitions.Enabled || s_wait.Enabled;
 
     /// <summary>Acquires a lease, and records the span and the metrics of the call.</summary>
     public async Task<ILease?> AcquireAsync(string resource, TimeProvider clock, Func<Activity?, Task<ILease?>> acquire)
     {
-        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(SpanName(resource), ActivityKind.Client);
+        using var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            SpanName(resource),
+            ActivityKind.Client);
         if (!_hasBegun)
         {
             // Create the counters with the value 0. Otherwise, a dashboard that shows rates would miss the first event.
@@ -56,6 +72,7 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
             s_lost.Add(0, _kind);
             s_fenceRejections.Add(0, _kind);
         }
+
         Describe(activity, resource);
         var start = clock.GetTimestamp();
         var outcome = "failed";
@@ -82,10 +99,14 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
         }
     }
 
-    /// <summary>Reports a caller that waits for another caller in the same process. Redis does not know about this waiter.</summary>
+    /// <summary>
+    /// Reports a caller that waits for another caller in the same process. Redis does not know about this waiter.
+    /// </summary>
     public Wait BeginWait(string resource, Activity? parent)
     {
-        var activity = parent is null ? null : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);
+        var activity = parent is null
+            ? null
+            : CoordinationDiagnostics.StartDetached(SpanName(resource), ActivityKind.Client, parent);
         Describe(activity, resource);
         WaitStarted(activity, null);
         return new Wait(this, activity, Stopwatch.GetTimestamp());
@@ -109,22 +130,30 @@ internal sealed class LeaseTelemetry(string kind, ILogger logger)
     public void Lost(Lease lease)
     {
         s_lost.Add(1, _kind);
-        Logger.LogWarning("The lease {Resource} was lost while it was held: it expired, or another client acquired it.", lease.Resource);
+        Logger.LogWarning(
+            "The lease {Resource} was lost while it was held: it expired, or another client acquired it.",
+            lease.Resource);
     }
 
     public void Abandoned(Lease lease) => Logger.LogWarning(
-        "The lease {Resource} was never disposed and has been garbage-collected. Other clients can acquire it when it expires. "
-        + "Use 'await using' to dispose leases.", lease.Resource);
+        "The lease {Resource} was never disposed and has been garbage-collected. "
+        + "Other clients can acquire it when it expires. "
+        + "Use 'await using' to dispose leases.",
+        lease.Resource);
 
     public void ReleaseFailed(Lease lease)
-        => Logger.LogWarning("Could not release the lease {Resource}. Other clients have to wait until it expires.", lease.Resource);
+        => Logger.LogWarning(
+            "Could not release the lease {Resource}. Other clients have to wait until it expires.",
+            lease.Resource);
 
     public void FenceRejection(Lease lease)
     {
         s_fenceRejections.Add(1, _kind);
         Activity.Current?.AddEvent(new ActivityEvent("lease.fence_rejection"));
-        Logger.LogWarning("A write under the lease {Resource} was rejected because its fencing token {FencingToken} is stale.",
-            lease.Resource, lease.FencingToken);
+        Logger.LogWarning(
+            "A write under the lease {Resource} was rejected because its fencing token {FencingToken} is stale.",
+            lease.Resource,
+            lease.FencingToken);
     }
 
     private static string SpanName(string resource)

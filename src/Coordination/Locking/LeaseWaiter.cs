@@ -3,11 +3,12 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Represents a call that acquires a lease. The object exists until the call fails or the lease is released. Safe for concurrent use.
+/// Represents a call that acquires a lease. The object exists until the call fails or the lease is released. Safe for
+/// concurrent use.
 /// </summary>
 /// <remarks>
-/// All attempts of a call use the same owner id. If the reply to an attempt is lost, the next attempt therefore finds the lease or the
-/// queue position that the earlier attempt obtained.
+/// All attempts of a call use the same owner id. If the reply to an attempt is lost, the next attempt therefore finds
+/// the lease or the queue position that the earlier attempt obtained.
 /// </remarks>
 internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner, LeaseOptions options)
 {
@@ -30,17 +31,22 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
 
     public LeaseOptions Options { get; } = options;
 
-    /// <summary>Gets or sets the latest request to Redis. It may still be running after the caller has cancelled.</summary>
+    /// <summary>
+    /// Gets or sets the latest request to Redis. It may still be running after the caller has cancelled.
+    /// </summary>
     public Task? Attempt { get; set; }
 
-    /// <summary>Gets or sets a sentence that explains why the lease was not free in the latest attempt; null if this is unknown.</summary>
+    /// <summary>
+    /// Gets or sets a sentence that explains why the lease was not free in the latest attempt; null if this is unknown.
+    /// </summary>
     public string? Obstacle { get; set; }
 
     /// <summary>Gets the lease; null while the call is waiting.</summary>
     public Lease? Lease => Volatile.Read(ref _lease);
 
     /// <summary>
-    /// Gets or sets the owner that handed the lease to this call in memory; null once Redis has confirmed this call as the holder.
+    /// Gets or sets the owner that handed the lease to this call in memory; null once Redis has confirmed this call as
+    /// the holder.
     /// </summary>
     public string? Predecessor { get; set; }
 
@@ -48,8 +54,8 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     public bool IsConfirmed { get; set; }
 
     /// <summary>
-    /// Gets or sets the next waiter in the queue if it is in this process. It remains the next waiter while this call holds the lease,
-    /// because new waiters join at the end.
+    /// Gets or sets the next waiter in the queue if it is in this process. It remains the next waiter while this call
+    /// holds the lease, because new waiters join at the end.
     /// </summary>
     public LeaseWaiter? Successor { get; set; }
 
@@ -60,7 +66,9 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     public bool IsWoken => Volatile.Read(ref _isWoken);
 
     /// <summary>Wakes the call, so that it tries again.</summary>
-    /// <param name="resynchronise">true if all waiters in this process may have lost their positions in the queue.</param>
+    /// <param name="resynchronise">
+    /// true if all waiters in this process may have lost their positions in the queue.
+    /// </param>
     public void Wake(bool resynchronise = false)
     {
         lock (_lock)
@@ -72,7 +80,8 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
     }
 
     /// <summary>
-    /// Begins an attempt. Until Redis replies, the lease cannot be handed to this call, because its position in the queue may change.
+    /// Begins an attempt. Until Redis replies, the lease cannot be handed to this call, because its position in the
+    /// queue may change.
     /// </summary>
     /// <returns>true if the attempt can begin; false if the call already has its lease or is closed.</returns>
     public bool TryBeginAttempt(out bool isResynchronising)
@@ -85,6 +94,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
             {
                 return false;
             }
+
             _queueToken = 0;
             _isWoken = false;
             _signal = null;
@@ -92,7 +102,9 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
         }
     }
 
-    /// <summary>Records that the call is in the queue. It did not have the lease yet at the time <paramref name="queuedAt"/>.</summary>
+    /// <summary>
+    /// Records that the call is in the queue. It did not have the lease yet at the time <paramref name="queuedAt"/>.
+    /// </summary>
     public void OnQueued(long queueToken, long queuedAt)
     {
         lock (_lock)
@@ -121,6 +133,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
             {
                 return false;
             }
+
             Volatile.Write(ref _lease, lease);
             _signal?.TrySetResult();
             return true;
@@ -137,6 +150,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
             {
                 Volatile.Write(ref _lease, lease);
             }
+
             return !_isClosed;
         }
     }
@@ -151,6 +165,7 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
             {
                 return false;
             }
+
             _isClosed = true;
             _isWoken = true;
             _signal?.TrySetResult();
@@ -158,7 +173,9 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
         }
     }
 
-    /// <summary>Waits until the call is woken, has its lease or is closed, or until <paramref name="timeout"/> expires.</summary>
+    /// <summary>
+    /// Waits until the call is woken, has its lease or is closed, or until <paramref name="timeout"/> expires.
+    /// </summary>
     public async Task WaitAsync(TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
         Task signal;
@@ -168,11 +185,14 @@ internal sealed class LeaseWaiter(string resource, RedisKey[] keys, string owner
             {
                 return;
             }
+
             // Without this option, the caller's code would run on the thread that wakes this call.
             _signal = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             signal = _signal.Task;
         }
-        await signal.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        await signal.WaitAsync(timeout, clock, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
     }
 }

@@ -7,13 +7,14 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Acquires exclusive leases on the primary of a <see cref="RedisDeployment"/>.</summary>
 /// <remarks>
-/// Callers in all processes get the lease in FIFO order. Pub/sub messages wake waiting callers, so nothing polls. If a message is lost, the
-/// waiter tries again when the previous lease expires. If a process dies, its waiters delay the others only once, by
-/// <see cref="LeaseOptions.HandoffTimeout"/>.
+/// Callers in all processes get the lease in FIFO order. Pub/sub messages wake waiting callers, so nothing polls. If a
+/// message is lost, the waiter tries again when the previous lease expires. If a process dies, its waiters delay the
+/// others only once, by <see cref="LeaseOptions.HandoffTimeout"/>.
 /// <para>
-/// Other clients can acquire the same key, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do
-/// not join the queue, so they may overtake waiters. They also send no message when they release a lease. Waiters then try again when that
-/// lease's TTL or their own TTL has passed. See https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/.
+/// Other clients can acquire the same key, with <c>SET key token NX PX ttl</c> and compare-and-delete. They do not join
+/// the queue, so they may overtake waiters. They also send no message when they release a lease. Waiters then try again
+/// when that lease's TTL or their own TTL has passed. See
+/// https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
@@ -24,9 +25,14 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
 
     /// <summary>Initializes a new instance, which connects to Redis on first use.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
-    /// <param name="clock">The clock that measures timeouts and the expiry of leases; null for the system clock.</param>
+    /// <param name="clock">
+    /// The clock that measures timeouts and the expiry of leases; null for the system clock.
+    /// </param>
     /// <param name="logger">The logger; null to disable logging.</param>
-    public RedisLeaseProvider(RedisDeployment deployment, TimeProvider? clock = null, ILogger<RedisLeaseProvider>? logger = null)
+    public RedisLeaseProvider(
+        RedisDeployment deployment,
+        TimeProvider? clock = null,
+        ILogger<RedisLeaseProvider>? logger = null)
         : this(deployment, null, clock, logger)
     {
     }
@@ -34,6 +40,7 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     internal RedisLeaseProvider(RedisDeployment deployment, DurableWriter? shared, TimeProvider? clock, ILogger? logger)
     {
         ArgumentNullException.ThrowIfNull(deployment);
+
         if (shared is null)
         {
             _ownWriter = new DurableWriter(deployment, Options.Create(new DurableWriterOptions()));
@@ -54,18 +61,23 @@ public sealed class RedisLeaseProvider : ILeaseProvider, IAsyncDisposable
     /// <exception cref="RedisUnavailableException">No primary is available.</exception>
     /// <exception cref="RedisOutcomeUnknownException">The reply was lost.</exception>
     /// <exception cref="RedisServerException">
-    /// Redis rejected the command, for example because the key contains something other than a lease or the user lacks a permission.
+    /// Redis rejected the command, for example because the key contains something other than a lease or the user lacks
+    /// a permission.
     /// </exception>
     /// <exception cref="NotDurableException">
-    /// Too few replicas acknowledged the lease in time; see <see cref="LeaseOptions.Durability"/>. The library releases the lease.
+    /// Too few replicas acknowledged the lease in time; see <see cref="LeaseOptions.Durability"/>. The library releases
+    /// the lease.
     /// </exception>
     /// <exception cref="LeaseLostException">The lease was lost before the replicas acknowledged it.</exception>
-    public Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
+    public Task<ILease?> TryAcquireAsync(
+        string resource,
+        LeaseOptions? options = null,
+        CancellationToken cancellationToken = default)
         => _queue.TryAcquireAsync(resource, options, cancellationToken);
 
     /// <summary>
-    /// Ends all waits with an <see cref="ObjectDisposedException"/>. Holders keep their leases and must still release them. Until then, the
-    /// provider continues to renew the leases. The connection stays open.
+    /// Ends all waits with an <see cref="ObjectDisposedException"/>. Holders keep their leases and must still release
+    /// them. Until then, the provider continues to renew the leases. The connection stays open.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

@@ -4,8 +4,8 @@ using System.Diagnostics.Metrics;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Counts the callers that wait for one kind of lease. The metric reports the recent peak, because most queues come and go between two
-/// exports. Safe for concurrent use.
+/// Counts the callers that wait for one kind of lease. The metric reports the recent peak, because most queues come and
+/// go between two exports. Safe for concurrent use.
 /// </summary>
 internal sealed class WaiterCount
 {
@@ -48,7 +48,9 @@ internal sealed class WaiterCount
     {
         foreach (var (kind, count) in s_kinds)
         {
-            yield return new Measurement<long>(count.Add(0), new KeyValuePair<string, object?>("redis.lock.kind", kind));
+            yield return new Measurement<long>(
+                count.Add(0),
+                new KeyValuePair<string, object?>("redis.lock.kind", kind));
         }
     }
 }

@@ -59,7 +59,8 @@ internal sealed class CollectionCheck(JsonTypeInfo declared)
         }
 
         var restored = property.GetValue(_restored);
-        if (ReferenceEquals(restored, EqualityComparer<string>.Default) && ReferenceEquals(comparer, StringComparer.Ordinal))
+        if (ReferenceEquals(restored, EqualityComparer<string>.Default)
+            && ReferenceEquals(comparer, StringComparer.Ordinal))
         {
             return true;
         }

@@ -2,13 +2,17 @@ using System.Text.Json.Nodes;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Compares stored JSON with its copy, which is the same JSON after this process has read it and written it again.</summary>
+/// <summary>
+/// Compares stored JSON with its copy, which is the same JSON after this process has read it and written it again.
+/// </summary>
 internal static class JsonComparison
 {
     /// <summary>Describes the first part that the copy has changed or lacks; returns null if there is none.</summary>
     public static string? FindLoss(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: false);
 
-    /// <summary>Does the same as <see cref="FindLoss"/>, but ignores the properties that this process does not know.</summary>
+    /// <summary>
+    /// Does the same as <see cref="FindLoss"/>, but ignores the properties that this process does not know.
+    /// </summary>
     public static string? FindChange(JsonNode? stored, JsonNode? copy) => Compare(stored, copy, ignoresUnknown: true);
 
     private static string? Compare(JsonNode? stored, JsonNode? copy, bool ignoresUnknown)

@@ -4,22 +4,29 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The partitions of one stream or record type. Redis stores them too, because a process with other partitions would silently read and
-/// write other keys. Safe for concurrent use.
+/// The partitions of one stream or record type. Redis stores them too, because a process with other partitions would
+/// silently read and write other keys. Safe for concurrent use.
 /// </summary>
 /// <param name="name">The name of the stream or record type.</param>
 /// <param name="partitions">The partitions; null for the default partition.</param>
 /// <param name="type">The class whose name is stored with the partitions; null if there is none.</param>
 /// <param name="isNamed">true if the application has chosen the name, so that other classes may share it.</param>
 /// <param name="indexes">The indexes that this process declares for a record type.</param>
-internal sealed class PartitionLayout(string name, Partitions? partitions, Type? type = null, bool isNamed = false, string indexes = "")
+internal sealed class PartitionLayout(
+    string name,
+    Partitions? partitions,
+    Type? type = null,
+    bool isNamed = false,
+    string indexes = "")
 {
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
 
-    private static readonly RedisScript s_store = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
+    private static readonly RedisScript s_store
+        = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
-    private readonly string _text = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
+    private readonly string _text
+        = partitions is null ? "the default partition" : $"{partitions.Count} partitions '{partitions.Name}'";
     private long _validUntil;
     private volatile string? _storedIndexes;
 
@@ -32,12 +39,16 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
     /// <summary>Gets the description that is stored.</summary>
     public string Text => type is null ? _text : $"{_text}\t{type}\t{indexes}".TrimEnd('\t');
 
-    /// <summary>Gets the indexes that the type's first writer has declared. Call <see cref="EnsureAsync"/> first.</summary>
+    /// <summary>
+    /// Gets the indexes that the type's first writer has declared. Call <see cref="EnsureAsync"/> first.
+    /// </summary>
     public string FirstIndexes => _storedIndexes ?? indexes;
 
     public Partitions? Partitions => partitions;
 
-    /// <summary>Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.</summary>
+    /// <summary>
+    /// Returns the partitions that a stored <see cref="Text"/> describes; null for the default partition.
+    /// </summary>
     public static Partitions? Parse(string text)
     {
         if (text.Split(" partitions '", 2) is not [var count, var quotedName])
@@ -75,19 +86,23 @@ internal sealed class PartitionLayout(string name, Partitions? partitions, Type?
         {
             return;
         }
+
         var parts = stored.Split('\t');
         if (type is not null && !isNamed && parts is [_, var owner, ..] && owner != type.ToString())
         {
             throw new InvalidOperationException(
                 $"'{name}' belongs to the class {owner} in Redis, but this process uses it for {type}. "
-                + "Configure a Name: another one for separate data, or the same one if the class has moved or shares the data.");
+                + "Configure a Name: another one for separate data, "
+                + "or the same one if the class has moved or shares the data.");
         }
+
         if (parts[0] != _text)
         {
             throw new PartitionException(
                 $"'{name}' has {parts[0]} in Redis, but this process uses {_text}. Configure the same partitions "
                 + "in every service. To change them, use a new name.");
         }
+
         _storedIndexes = parts.ElementAtOrDefault(2) ?? "";
     }
 

@@ -7,13 +7,14 @@ namespace AspireRedis.Coordination;
 /// <summary>Divides records, events and locks into groups that a Redis Cluster can store on different shards.</summary>
 /// <remarks>
 /// <para>
-/// A transaction stays within one partition. Types that use equal <see cref="Partitions"/> can change together if they have the same
-/// partition key. For a record or a timer, this key is the id up to its first slash, so <c>order-7</c> and <c>order-7/invoice</c> are in
-/// the same partition. You cannot change the name or the count while Redis has data for them.
+/// A transaction stays within one partition. Types that use equal <see cref="Partitions"/> can change together if they
+/// have the same partition key. For a record or a timer, this key is the id up to its first slash, so <c>order-7</c>
+/// and <c>order-7/invoice</c> are in the same partition. You cannot change the name or the count while Redis has data
+/// for them.
 /// </para>
 /// <para>
-/// The partition number is the CRC16 (XMODEM, as in Redis Cluster) of the key's UTF-8 bytes, modulo <see cref="Count"/>. Immutable and safe
-/// for concurrent use.
+/// The partition number is the CRC16 (XMODEM, as in Redis Cluster) of the key's UTF-8 bytes, modulo
+/// <see cref="Count"/>. Immutable and safe for concurrent use.
 /// </para>
 /// </remarks>
 public sealed record Partitions
@@ -24,14 +25,20 @@ public sealed record Partitions
     /// <summary>Initializes a new instance.</summary>
     /// <param name="name">The name for hash tags such as <c>{NAME:3}</c>. It must not contain braces.</param>
     /// <param name="count">The number of partitions, from 1 to <see cref="MaxCount"/>.</param>
-    /// <exception cref="ArgumentException">The name is empty or contains a brace, or the number is out of range.</exception>
+    /// <exception cref="ArgumentException">
+    /// The name is empty or contains a brace, or the number is out of range.
+    /// </exception>
     public Partitions(string name, int count)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
         if (name.AsSpan().ContainsAny('{', '}'))
         {
-            throw new ArgumentException("The name must not contain braces, because it becomes a part of a hash tag.", nameof(name));
+            throw new ArgumentException(
+                "The name must not contain braces, because it becomes a part of a hash tag.",
+                nameof(name));
         }
+
         ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, MaxCount);
         Name = name;
@@ -56,7 +63,9 @@ public sealed record Partitions
     /// <inheritdoc cref="NumberOf" path="/param"/>
     public string TagOf(string key) => TagOf(NumberOf(key));
 
-    /// <summary>Returns the name of a lock in the partition of a key, such as <c>inventory_lock:{products:3}/sofa</c>.</summary>
+    /// <summary>
+    /// Returns the name of a lock in the partition of a key, such as <c>inventory_lock:{products:3}/sofa</c>.
+    /// </summary>
     /// <param name="prefix">The start of the name, without braces.</param>
     /// <param name="key">The partition key, which also ends the name.</param>
     public string LockName(string prefix, string key) => $"{prefix}:{TagOf(key)}/{key}";

@@ -8,7 +8,8 @@ namespace AspireRedis.Coordination;
 [UnconditionalSuppressMessage("Trimming", "IL2070", Justification = "A member that was trimmed holds no state.")]
 internal static class Reflected
 {
-    private const BindingFlags Declared = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+    private const BindingFlags Declared
+        = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
 
     public static bool IsOfFramework(Type type) => $"{type.Namespace}.".StartsWith("System.", StringComparison.Ordinal);
 
@@ -24,7 +25,9 @@ internal static class Reflected
         }
     }
 
-    /// <summary>Returns the fields that a class declares, except for events and those with <c>[JsonIgnore]</c>.</summary>
+    /// <summary>
+    /// Returns the fields that a class declares, except for events and those with <c>[JsonIgnore]</c>.
+    /// </summary>
     public static IEnumerable<FieldInfo> StateOf(Type type)
     {
         var ignored = type.GetMembers(Declared)
@@ -32,14 +35,19 @@ internal static class Reflected
             .Select(member => PlainName(member.Name))
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         return type.GetFields(Declared)
-            .Where(field => !field.FieldType.IsAssignableTo(typeof(Delegate)) && !ignored.Contains(PlainName(field.Name)));
+            .Where(
+                field => !field.FieldType.IsAssignableTo(typeof(Delegate)) && !ignored.Contains(PlainName(field.Name)));
     }
 
-    /// <summary>Returns the property that has the comparer of a dictionary or a set; null for other collections.</summary>
+    /// <summary>
+    /// Returns the property that has the comparer of a dictionary or a set; null for other collections.
+    /// </summary>
     public static PropertyInfo? ComparerPropertyOf(Type collection)
         => Array.Find(collection.GetProperties(), property => property.Name is "Comparer" or "KeyComparer");
 
-    /// <summary>Returns whether a member of a derived class uses <c>new</c> to hide a public field or an automatic property.</summary>
+    /// <summary>
+    /// Returns whether a member of a derived class uses <c>new</c> to hide a public field or an automatic property.
+    /// </summary>
     public static bool Hides(MemberInfo member, FieldInfo field)
     {
         var isVisible = field.IsPublic || field.Name.EndsWith("k__BackingField", StringComparison.Ordinal);

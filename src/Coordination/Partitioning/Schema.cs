@@ -25,7 +25,9 @@ internal sealed class Schema
 
     public JsonTypeInfo Json { get; }
 
-    /// <summary>Gets a text that differs between two versions of the type if they may store different properties.</summary>
+    /// <summary>
+    /// Gets a text that differs between two versions of the type if they may store different properties.
+    /// </summary>
     public string Description { get; }
 
     public byte[] Serialize(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Json);
@@ -34,13 +36,16 @@ internal sealed class Schema
         => JsonSerializer.Deserialize(json.Span, Json) ?? throw new JsonException("The value is null.");
 
     /// <summary>Reads the first value back before it is stored.</summary>
-    /// <remarks>Only this reveals a custom converter that cannot read, or a constructor or setter that changes its value.</remarks>
+    /// <remarks>
+    /// Only this reveals a custom converter that cannot read, or a constructor or setter that changes its value.
+    /// </remarks>
     public void CheckFirstValue(object value)
     {
         if (_hasRestored)
         {
             return;
         }
+
         var json = Serialize(value);
         byte[] copy;
         try
@@ -51,10 +56,12 @@ internal sealed class Schema
         {
             throw Refusal(Json.Type.Name, e.Message);
         }
+
         if (JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
         {
             throw Refusal(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
         }
+
         _hasRestored = true;
     }
 
@@ -69,54 +76,70 @@ internal sealed class Schema
         {
             return;
         }
+
         var info = Json.Options.GetTypeInfo(type);
         if (info.Kind == JsonTypeInfoKind.None)
         {
             CheckConverter(info.Converter.GetType(), type, path);
             return;
         }
+
         foreach (var derived in info.PolymorphismOptions?.DerivedTypes ?? [])
         {
             if (derived.TypeDiscriminator is null && derived.DerivedType != type)
             {
                 throw Refusal(path, $"Give {derived.DerivedType.Name} a name in [JsonDerivedType].");
             }
+
             Check(derived.DerivedType, derived.DerivedType.Name);
         }
+
         if (type.IsAbstract && info.Kind == JsonTypeInfoKind.Object)
         {
             if (info.PolymorphismOptions is null)
             {
-                throw Refusal(path, $"{type.Name} is abstract. List its derived types with [JsonDerivedType], or use one of them.");
+                throw Refusal(
+                    path,
+                    $"{type.Name} is abstract. List its derived types with [JsonDerivedType], or use one of them.");
             }
+
             return;
         }
+
         CheckCreation(info, path);
         CheckFields(info, path);
         if (info.ElementType is { } element)
         {
             Check(element, $"{path}[]");
         }
-        foreach (var property in info.Properties.Where(property => StoredJson.IsStored(property) && !property.IsExtensionData))
+
+        foreach (var property in info.Properties.Where(
+            property => StoredJson.IsStored(property) && !property.IsExtensionData))
         {
             CheckProperty(property, $"{path}.{MemberNameOf(property)}");
         }
     }
 
-    private static string MemberNameOf(JsonPropertyInfo property) => (property.AttributeProvider as MemberInfo)?.Name ?? property.Name;
+    private static string MemberNameOf(JsonPropertyInfo property)
+        => (property.AttributeProvider as MemberInfo)?.Name ?? property.Name;
 
     private void CheckProperty(JsonPropertyInfo property, string path)
     {
         _description.Append(property.Name).Append(':');
         if (property.AssociatedParameter is { IsMemberInitializer: true } && StoredJson.HasDefaultAttribute(property))
         {
-            throw Refusal(path, "Source-generated JSON discards the initial value of an init or required property. Use a plain setter.");
+            throw Refusal(
+                path,
+                "Source-generated JSON discards the initial value of an init or required property. "
+                + "Use a plain setter.");
         }
+
         if (property.CustomConverter is { } converter)
         {
             CheckConverter(converter.GetType(), property.PropertyType, path);
             return;
         }
+
         Check(property.PropertyType, path);
     }
 
@@ -139,6 +162,7 @@ internal sealed class Schema
         {
             throw Refusal(path, "A stack would come back in reverse order. Use a list.");
         }
+
         try
         {
             JsonSerializer.Deserialize(info.Kind == JsonTypeInfoKind.Enumerable ? "[]" : "{}", info);
@@ -157,6 +181,7 @@ internal sealed class Schema
     {
         var stored = info.Properties.Where(StoredJson.IsStored)
             .ToLookup(property => Reflected.PlainName(MemberNameOf(property)), StringComparer.OrdinalIgnoreCase);
+
         // The serializer knows how to restore the collections of the framework.
         var fields = Reflected.WithBaseClasses(info.Type)
             .Where(type => info.Kind == JsonTypeInfoKind.Object || !Reflected.IsOfFramework(type))
@@ -171,10 +196,13 @@ internal sealed class Schema
                     "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private "
                     + "setter or field, or [JsonIgnore] if it need not be stored.");
             }
+
             var members = stored[name].Select(property => property.AttributeProvider as MemberInfo);
             if (members.All(member => member is not null && Reflected.Hides(member, field)))
             {
-                throw Refusal($"{path}.{name}", $"It hides a member of {field.DeclaringType!.Name}. Rename it, or override that member.");
+                throw Refusal(
+                    $"{path}.{name}",
+                    $"It hides a member of {field.DeclaringType!.Name}. Rename it, or override that member.");
             }
         }
     }

@@ -32,8 +32,10 @@ internal static class StoredJson
         {
             return type;
         }
+
         return roots.Find(root => roots.TrueForAll(root.IsAssignableFrom))
-            ?? throw new InvalidOperationException($"{type} belongs to several hierarchies: {string.Join(", ", roots)}. Keep only one.");
+            ?? throw new InvalidOperationException(
+                $"{type} belongs to several hierarchies: {string.Join(", ", roots)}. Keep only one.");
     }
 
     public static bool IsStored(JsonPropertyInfo property)
@@ -48,21 +50,25 @@ internal static class StoredJson
         {
             info.OnSerializing += new CollectionCheck(info).Check;
         }
+
         if (info.Kind != JsonTypeInfoKind.Object)
         {
             return;
         }
+
         foreach (var property in info.Properties.Where(property => !property.IsExtensionData).ToList())
         {
             if (IsStored(property))
             {
-                property.IsRequired = property.AssociatedParameter?.HasDefaultValue != true && !HasDefaultAttribute(property);
+                property.IsRequired = property.AssociatedParameter?.HasDefaultValue != true
+                    && !HasDefaultAttribute(property);
                 property.ShouldSerialize = null;
                 property.ObjectCreationHandling = JsonObjectCreationHandling.Replace;
             }
             else if (property.Get is not null)
             {
-                // A stored copy of a computed property would become stale. If the property has state, Schema refuses the type.
+                // A stored copy of a computed property would become stale. If the property has state, Schema refuses
+                // the type.
                 info.Properties.Remove(property);
             }
             else
@@ -70,6 +76,7 @@ internal static class StoredJson
                 property.IsRequired = false;
             }
         }
+
         if (!info.Type.IsSealed)
         {
             info.OnSerializing += value => ThrowIfDerived(value.GetType(), info.Type);
@@ -80,7 +87,8 @@ internal static class StoredJson
     {
         if (actual != declared)
         {
-            throw new InvalidOperationException($"A {actual} would be restored as a {declared}. List it there with [JsonDerivedType].");
+            throw new InvalidOperationException(
+                $"A {actual} would be restored as a {declared}. List it there with [JsonDerivedType].");
         }
     }
 }

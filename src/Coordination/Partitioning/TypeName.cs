@@ -5,14 +5,18 @@ namespace AspireRedis.Coordination;
 /// <summary>Names the types of records, events and channel messages in Redis.</summary>
 internal static class TypeName
 {
-    /// <summary>Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.</summary>
+    /// <summary>
+    /// Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The configured name is invalid, or the type needs one.</exception>
     public static string Of(Type type, string? configured)
     {
         if (configured is null && (type.IsGenericType || type.IsArray))
         {
-            throw new InvalidOperationException($"The type {type} has no usable name. Use a record of your own, or configure its Name.");
+            throw new InvalidOperationException(
+                $"The type {type} has no usable name. Use a record of your own, or configure its Name.");
         }
+
         var name = configured ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
         if (string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}'))
         {
@@ -22,12 +26,15 @@ internal static class TypeName
         return name;
     }
 
-    /// <exception cref="InvalidOperationException">A derived type has settings, which only the root of its hierarchy can have.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// A derived type has settings, which only the root of its hierarchy can have.
+    /// </exception>
     public static void ThrowIfNotRoot(Type configured, Type root)
     {
         if (configured != root)
         {
-            throw new InvalidOperationException($"{configured} is stored as its base type {root}. Configure that type instead.");
+            throw new InvalidOperationException(
+                $"{configured} is stored as its base type {root}. Configure that type instead.");
         }
     }
 

@@ -8,12 +8,16 @@ namespace AspireRedis.Coordination;
 /// <summary>Refuses half of a surrogate pair, which the serializer would silently replace with U+FFFD.</summary>
 internal sealed class ValidStringConverter : JsonConverter<string>
 {
-    private static readonly UTF8Encoding s_strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding s_strict
+        = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
     public override string? Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
         => reader.GetString();
 
-    public override string ReadAsPropertyName(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
+    public override string ReadAsPropertyName(
+        ref Utf8JsonReader reader,
+        Type typeToConvert,
+        JsonSerializerOptions options)
         => reader.GetString()!;
 
     public override void Write(Utf8JsonWriter writer, string value, JsonSerializerOptions options)

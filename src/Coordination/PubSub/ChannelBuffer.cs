@@ -3,8 +3,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The messages and gaps that are waiting for the handler, in order. When the buffer is full, it drops new messages and counts them in a
-/// gap. Safe for concurrent use by several writers and one reader.
+/// The messages and gaps that are waiting for the handler, in order. When the buffer is full, it drops new messages and
+/// counts them in a gap. Safe for concurrent use by several writers and one reader.
 /// </summary>
 #pragma warning disable CA1001 // A semaphore without a wait handle has nothing to dispose.
 internal sealed class ChannelBuffer(int capacity)
@@ -36,6 +36,7 @@ internal sealed class ChannelBuffer(int capacity)
                 Enqueue(new Item(payload, null));
                 return true;
             }
+
             AddGap(ChannelGapReason.Overflow, 1);
             return false;
         }
@@ -74,6 +75,7 @@ internal sealed class ChannelBuffer(int capacity)
             {
                 _last = null;
             }
+
             return (item.Payload, item.Gap);
         }
     }
@@ -94,6 +96,7 @@ internal sealed class ChannelBuffer(int capacity)
         {
             return;
         }
+
         _items.Enqueue(item);
         _last = item;
         _available.Release();

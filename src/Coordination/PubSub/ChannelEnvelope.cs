@@ -5,8 +5,8 @@ using System.Text.Json;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Converts messages to and from JSON objects. The metadata properties have the same names as in streams, and <c>data</c> contains the
-/// message itself.
+/// Converts messages to and from JSON objects. The metadata properties have the same names as in streams, and
+/// <c>data</c> contains the message itself.
 /// </summary>
 internal static class ChannelEnvelope
 {
@@ -25,11 +25,14 @@ internal static class ChannelEnvelope
             JsonSerializer.Serialize(writer, value, channel.Json);
             writer.WriteEndObject();
         }
+
         return buffer.WrittenSpan.ToArray();
     }
 
     /// <exception cref="StreamDecodeException">The payload is not a valid message for this channel.</exception>
-    public static (object Message, string Id, ActivityContext Publisher) Read(ChannelType channel, ReadOnlyMemory<byte> payload)
+    public static (object Message, string Id, ActivityContext Publisher) Read(
+        ChannelType channel,
+        ReadOnlyMemory<byte> payload)
     {
         try
         {
@@ -40,7 +43,9 @@ internal static class ChannelEnvelope
             {
                 throw new StreamDecodeException($"unknown message type '{type}'");
             }
-            var value = root.GetProperty(Data).Deserialize(channel.Json) ?? throw new StreamDecodeException("the message is empty");
+
+            var value = root.GetProperty(Data).Deserialize(channel.Json)
+                ?? throw new StreamDecodeException("the message is empty");
             var traceParent = Text(root, StreamFields.TraceParent);
             var traceState = Text(root, StreamFields.TraceState);
             ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
@@ -57,5 +62,7 @@ internal static class ChannelEnvelope
     }
 
     private static string? Text(JsonElement root, string name)
-        => root.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String ? value.GetString() : null;
+        => root.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String
+            ? value.GetString()
+            : null;
 }

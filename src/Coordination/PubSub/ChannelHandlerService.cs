@@ -5,9 +5,15 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Subscribes a handler for the lifetime of the host. Each call gets the handler from a new service scope.</summary>
+/// <summary>
+/// Subscribes a handler for the lifetime of the host. Each call gets the handler from a new service scope.
+/// </summary>
 internal sealed class ChannelHandlerService<T, THandler>(
-    RegionRole region, IChannels channels, IServiceScopeFactory scopes, TimeProvider clock, ILogger<THandler> logger)
+    RegionRole region,
+    IChannels channels,
+    IServiceScopeFactory scopes,
+    TimeProvider clock,
+    ILogger<THandler> logger)
     : BackgroundService, IChannelHandler<T>
     where T : class
     where THandler : IChannelHandler<T>
@@ -22,9 +28,11 @@ internal sealed class ChannelHandlerService<T, THandler>(
     public override async Task StartAsync(CancellationToken cancellationToken)
     {
         await base.StartAsync(cancellationToken).ConfigureAwait(false);
+
         // Wait briefly, so that the handler receives the messages that follow the start.
         var timeout = region.IsDisconnected ? TimeSpan.Zero : s_startTimeout;
-        await _attempted.Task.WaitAsync(timeout, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _attempted.Task.WaitAsync(timeout, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _attempted.TrySetResult();
     }
 
@@ -66,7 +74,9 @@ internal sealed class ChannelHandlerService<T, THandler>(
     {
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);
-        // The gap after a late subscription comes from another task than the messages, but the handler expects one call at a time.
+
+        // The gap after a late subscription comes from another task than the messages, but the handler expects one call
+        // at a time.
         await _oneAtATime.WaitAsync().ConfigureAwait(false);
         try
         {

@@ -6,10 +6,14 @@ namespace AspireRedis.Coordination;
 internal static class ChannelMetrics
 {
     public static readonly Counter<long> Received = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.channel.received", "{message}", "Messages received by subscriptions, by outcome: handled, failed, unreadable or dropped.");
+        "redis.channel.received",
+        "{message}",
+        "Messages received by subscriptions, by outcome: handled, failed, unreadable or dropped.");
 
     public static readonly Counter<long> Gaps = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.channel.gaps", "{gap}", "Gaps reported to handlers because messages may be missing, by reason.");
+        "redis.channel.gaps",
+        "{gap}",
+        "Gaps reported to handlers because messages may be missing, by reason.");
 
     public static TagList Outcome(string channel, string outcome) => new()
     {

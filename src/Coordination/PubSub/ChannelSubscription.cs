@@ -7,17 +7,23 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the buffer.
+/// A subscription to a channel. Disposing it cancels the running handler and drops the messages that are still in the
+/// buffer.
 /// </summary>
 /// <param name="connect">A function that returns the connection to the node that has the channel.</param>
 /// <param name="whenMoved">
-/// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel never moves.
+/// A function that returns a task, which completes when the channel may have moved to another node. Null if the channel
+/// never moves.
 /// </param>
 /// <param name="channel">The channel.</param>
 /// <param name="handler">The message handler.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class ChannelSubscription<T>(
-    Func<IConnectionMultiplexer> connect, Func<Task>? whenMoved, ChannelType channel, IChannelHandler<T> handler, ILogger logger)
+    Func<IConnectionMultiplexer> connect,
+    Func<Task>? whenMoved,
+    ChannelType channel,
+    IChannelHandler<T> handler,
+    ILogger logger)
     : IAsyncDisposable
     where T : class
 {
@@ -41,19 +47,22 @@ internal sealed class ChannelSubscription<T>(
             {
                 await SubscribeAsync(connect(), isResubscription: false).ConfigureAwait(false);
             }
-            catch (Exception e) when (whenMoved is not null && RedisFailure.IsOnOtherNode(e) && !_ending.IsCancellationRequested)
+            catch (Exception e)
+                when (whenMoved is not null && RedisFailure.IsOnOtherNode(e) && !_ending.IsCancellationRequested)
             {
                 // The slot has just moved to another node.
                 await LeaveAsync(null).ConfigureAwait(false);
                 await Task.Delay(s_retryInterval).ConfigureAwait(false);
             }
         }
+
         if (_ending.IsCancellationRequested)
         {
             // The caller disposed the subscription in the meantime.
             await LeaveAsync(_queue).ConfigureAwait(false);
             return;
         }
+
         _handling = Background.Run(HandleAllAsync);
         if (whenMoved is not null)
         {
@@ -67,6 +76,7 @@ internal sealed class ChannelSubscription<T>(
         {
             return;
         }
+
         await _ending.CancelAsync().ConfigureAwait(false);
         await Task.WhenAny(_following, Task.Delay(s_stopTimeout)).ConfigureAwait(false);
         await LeaveAsync(_queue).ConfigureAwait(false);
@@ -78,13 +88,16 @@ internal sealed class ChannelSubscription<T>(
     {
         _watch = new SubscriptionWatch(connection, () => _buffer.AddGap(ChannelGapReason.Interrupted, 0), logger);
         _connection = connection;
-        // StackExchange.Redis keeps the order of messages, but its queue has no size limit. Move messages to the limited buffer
-        // immediately.
-        var queue = await connection.GetSubscriber().SubscribeAsync(channel.Channel, CommandFlags.DemandMaster).ConfigureAwait(false);
+
+        // StackExchange.Redis keeps the order of messages, but its queue has no size limit. Move messages to the
+        // limited buffer immediately.
+        var queue = await connection.GetSubscriber().SubscribeAsync(channel.Channel, CommandFlags.DemandMaster)
+            .ConfigureAwait(false);
         if (isResubscription)
         {
             _buffer.AddGap(ChannelGapReason.Interrupted, 0);
         }
+
         queue.OnMessage(message =>
         {
             if (!_buffer.Add(message.Message))
@@ -96,7 +109,8 @@ internal sealed class ChannelSubscription<T>(
     }
 
     /// <summary>
-    /// Subscribes again whenever the channel moves to another node, and reports a gap, because messages may have been lost.
+    /// Subscribes again whenever the channel moves to another node, and reports a gap, because messages may have been
+    /// lost.
     /// </summary>
     [SuppressMessage("Design", "CA1031", Justification = "Every failure is retried.")]
     private async Task FollowAsync(Func<Task> moved)
@@ -117,7 +131,11 @@ internal sealed class ChannelSubscription<T>(
             }
             catch (Exception e)
             {
-                logger.LogDebug(e, "Could not subscribe to channel {Channel} again after it moved to another node. This will be retried.", channel.Name);
+                logger.LogDebug(
+                    e,
+                    "Could not subscribe to channel {Channel} again after it moved to another node. "
+                    + "This will be retried.",
+                    channel.Name);
                 await LeaveAsync(null).ConfigureAwait(false);
                 _connection = null;
                 nextCheck = Task.Delay(s_retryInterval);
@@ -140,12 +158,16 @@ internal sealed class ChannelSubscription<T>(
                     await HandleAsync(payload).ConfigureAwait(false);
                     continue;
                 }
+
                 ChannelMetrics.Gaps.Add(1, ChannelMetrics.Reason(channel.Name, gap.Reason));
                 if (gap.Reason == ChannelGapReason.Overflow)
                 {
-                    logger.LogWarning("Dropped {Dropped} messages of channel {Channel}, because the handler is too slow.", gap.Dropped,
+                    logger.LogWarning(
+                        "Dropped {Dropped} messages of channel {Channel}, because the handler is too slow.",
+                        gap.Dropped,
                         channel.Name);
                 }
+
                 await handler.HandleGapAsync(gap, _ending.Token).ConfigureAwait(false);
             }
             catch (OperationCanceledException) when (_ending.IsCancellationRequested)
@@ -175,6 +197,7 @@ internal sealed class ChannelSubscription<T>(
             logger.LogWarning("Dropped a message of channel {Channel}: {Reason}.", channel.Name, e.Message);
             return;
         }
+
         using var activity = StartActivity(id, publisher);
         try
         {
@@ -204,9 +227,13 @@ internal sealed class ChannelSubscription<T>(
         {
             return null;
         }
+
         // The publisher's span is both the parent and a link, as for streams.
-        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(ActivityKind.Consumer, publisher,
-            links: publisher == default ? null : [new ActivityLink(publisher)], name: $"process {channel.Name}");
+        var activity = CoordinationDiagnostics.ActivitySource.StartActivity(
+            ActivityKind.Consumer,
+            publisher,
+            links: publisher == default ? null : [new ActivityLink(publisher)],
+            name: $"process {channel.Name}");
         activity?.SetTag("messaging.system", "redis");
         activity?.SetTag("messaging.operation.type", "process");
         activity?.SetTag("messaging.operation.name", channel.IsSharded ? "SSUBSCRIBE" : "SUBSCRIBE");
@@ -229,7 +256,10 @@ internal sealed class ChannelSubscription<T>(
         }
         catch (Exception e) when (e is ObjectDisposedException or TimeoutException || e.IsRedisError())
         {
-            logger.LogDebug(e, "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.", channel.Name);
+            logger.LogDebug(
+                e,
+                "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.",
+                channel.Name);
         }
     }
 }

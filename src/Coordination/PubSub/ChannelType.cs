@@ -15,7 +15,8 @@ namespace AspireRedis.Coordination;
 internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, JsonTypeInfo Json)
 {
     /// <summary>Gets the channel in Redis, without the connection's prefix.</summary>
-    public RedisChannel Channel { get; } = IsSharded ? RedisChannel.Sharded(HashTag.OrDefault(Name)) : RedisChannel.Literal(Name);
+    public RedisChannel Channel { get; }
+        = IsSharded ? RedisChannel.Sharded(HashTag.OrDefault(Name)) : RedisChannel.Literal(Name);
 
     /// <summary>Returns the payload for a message, and its span. End the span when the message has been sent.</summary>
     public (byte[] Payload, Activity? Span) Prepare(object value, Activity? parent)
@@ -30,6 +31,7 @@ internal sealed record ChannelType(string Name, bool IsSharded, int Capacity, Js
             { "messaging.message.id", id },
         };
         var span = CoordinationDiagnostics.StartDetached($"send {Name}", ActivityKind.Producer, parent, tags);
+
         // If nothing listens to the spans of this library, the message carries the caller's trace context.
         return (ChannelEnvelope.Write(this, value, id, span ?? parent), span);
     }
@@ -48,6 +50,7 @@ internal sealed class ChannelTypes(IReadOnlyDictionary<Type, ChannelOptions> con
     {
         var options = configured.GetValueOrDefault(type) ?? new ChannelOptions();
         OptionRange.Check(options.Capacity, 1, int.MaxValue, nameof(options.Capacity));
+
         // The name of a channel may contain a hash tag, which selects the shard of a sharded channel.
         var name = string.IsNullOrWhiteSpace(options.Name) ? TypeName.Of(type, options.Name) : options.Name;
         var owner = _names.GetOrAdd(name, type);

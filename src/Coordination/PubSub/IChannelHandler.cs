@@ -1,7 +1,8 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Handles the messages of a channel, one at a time. If a handler throws an exception, it is logged, and the next message is handled.
+/// Handles the messages of a channel, one at a time. If a handler throws an exception, it is logged, and the next
+/// message is handled.
 /// </summary>
 /// <typeparam name="T">The message type.</typeparam>
 public interface IChannelHandler<in T>
@@ -13,8 +14,8 @@ public interface IChannelHandler<in T>
     Task HandleAsync(T message, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Handles a gap, where messages may have been lost. Read the current state again, because the lost messages may have announced
-    /// changes. The default implementation does nothing.
+    /// Handles a gap, where messages may have been lost. Read the current state again, because the lost messages may
+    /// have announced changes. The default implementation does nothing.
     /// </summary>
     /// <param name="gap">The gap.</param>
     /// <param name="cancellationToken">A token that is cancelled when the subscription ends.</param>
@@ -24,7 +25,10 @@ public interface IChannelHandler<in T>
 /// <summary>Specifies why messages may have been lost.</summary>
 public enum ChannelGapReason
 {
-    /// <summary>The connection was interrupted, for example by a failover. Messages that were published in the meantime are lost.</summary>
+    /// <summary>
+    /// The connection was interrupted, for example by a failover. Messages that were published in the meantime are
+    /// lost.
+    /// </summary>
     Interrupted = 0,
 
     /// <summary>The handler was too slow, so the buffer was full.</summary>
@@ -34,6 +38,7 @@ public enum ChannelGapReason
 /// <summary>A gap between two messages, where other messages may have been lost.</summary>
 /// <param name="Reason">The reason for the gap.</param>
 /// <param name="Dropped">
-/// The number of dropped messages if the reason is <see cref="ChannelGapReason.Overflow"/>; otherwise 0, because the number is unknown.
+/// The number of dropped messages if the reason is <see cref="ChannelGapReason.Overflow"/>; otherwise 0, because the
+/// number is unknown.
 /// </param>
 public sealed record ChannelGap(ChannelGapReason Reason, long Dropped);

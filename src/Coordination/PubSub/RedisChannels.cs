@@ -5,12 +5,14 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>Sends and receives channel messages through the shared connection.</summary>
-internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, ILogger<RedisChannels> logger) : IChannels
+internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes types, ILogger<RedisChannels> logger)
+    : IChannels
 {
     public async Task SendAsync<T>(T message, CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(message);
+
         var type = types.Of(typeof(T));
         var (payload, span) = type.Prepare(message, Activity.Current);
         try
@@ -34,20 +36,29 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
         }
     }
 
-    public async Task<IAsyncDisposable> SubscribeAsync<T>(IChannelHandler<T> handler, CancellationToken cancellationToken = default)
+    public async Task<IAsyncDisposable> SubscribeAsync<T>(
+        IChannelHandler<T> handler,
+        CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(handler);
+
         var type = types.Of(typeof(T));
         await deployment.WaitUntilStartedAsync(cancellationToken).ConfigureAwait(false);
-        // Every node receives the messages of a channel that is not sharded. Its subscription follows a slot anyway, because a shard
-        // without slots may leave the cluster.
+
+        // Every node receives the messages of a channel that is not sharded. Its subscription follows a slot anyway,
+        // because a shard without slots may leave the cluster.
         Func<Task>? whenMoved = deployment.IsCluster ? () => deployment.SlotMapChanged : null;
         var subscription = new ChannelSubscription<T>(
-            () => deployment.PrimaryOf(SlotKeyOf(type)).Connection, whenMoved, type, handler, logger);
+            () => deployment.PrimaryOf(SlotKeyOf(type)).Connection,
+            whenMoved,
+            type,
+            handler,
+            logger);
         try
         {
-            await subscription.BeginAsync().WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken).ConfigureAwait(false);
+            await subscription.BeginAsync().WaitAsync(RedisPrimary.DefaultRetryTimeout, cancellationToken)
+                .ConfigureAwait(false);
             return subscription;
         }
         catch (Exception e)
@@ -56,9 +67,11 @@ internal sealed class RedisChannels(RedisDeployment deployment, ChannelTypes typ
             var isOutage = e is TimeoutException || RedisFailure.Of(e) != RedisFailureKind.Final;
             if (isOutage && !cancellationToken.IsCancellationRequested)
             {
-                // The server may still confirm the subscription later. Such a subscription does no harm, because it has no handler.
+                // The server may still confirm the subscription later. Such a subscription does no harm, because it has
+                // no handler.
                 throw new RedisUnavailableException(e);
             }
+
             throw;
         }
     }

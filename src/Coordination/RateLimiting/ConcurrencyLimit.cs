@@ -3,9 +3,9 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits the number of permits that are in use at the same time, in all processes together. Dispose the lease to return its permits. Until
-/// then, the library renews them; if the process fails, they expire. Callers from all processes share one queue, and the oldest caller is
-/// served first.
+/// Limits the number of permits that are in use at the same time, in all processes together. Dispose the lease to
+/// return its permits. Until then, the library renews them; if the process fails, they expire. Callers from all
+/// processes share one queue, and the oldest caller is served first.
 /// </summary>
 public sealed record ConcurrencyLimit : RedisRateLimit
 {
@@ -15,7 +15,9 @@ public sealed record ConcurrencyLimit : RedisRateLimit
     /// <summary>Gets the maximum number of permits in use, from 1 to <see cref="HighestPermitLimit"/>.</summary>
     public required int PermitLimit { get; init; }
 
-    /// <summary>Gets the time after which a failed process's permits expire, from 100 ms to one hour. Default 10 s.</summary>
+    /// <summary>
+    /// Gets the time after which a failed process's permits expire, from 100 ms to one hour. Default 10 s.
+    /// </summary>
     public TimeSpan LeaseTtl { get; init; } = TimeSpan.FromSeconds(10);
 
     internal override int MaxPermits => PermitLimit;
@@ -28,8 +30,15 @@ public sealed record ConcurrencyLimit : RedisRateLimit
     internal override void Validate()
     {
         base.Validate();
-        Check(nameof(PermitLimit), PermitLimit, PermitLimit is >= 1 and <= HighestPermitLimit, $"must be between 1 and {HighestPermitLimit}");
-        Check(nameof(LeaseTtl), LeaseTtl, LeaseTtl >= TimeSpan.FromMilliseconds(100) && LeaseTtl <= LeaseOptions.MaxTtl,
+        Check(
+            nameof(PermitLimit),
+            PermitLimit,
+            PermitLimit is >= 1 and <= HighestPermitLimit,
+            $"must be between 1 and {HighestPermitLimit}");
+        Check(
+            nameof(LeaseTtl),
+            LeaseTtl,
+            LeaseTtl >= TimeSpan.FromMilliseconds(100) && LeaseTtl <= LeaseOptions.MaxTtl,
             $"must be between 100 ms and {LeaseOptions.MaxTtl}");
     }
 }

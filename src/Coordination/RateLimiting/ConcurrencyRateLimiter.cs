@@ -1,15 +1,23 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting callers. This class
-/// only limits the number of callers that can wait in this process.
+/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting
+/// callers. This class only limits the number of callers that can wait in this process.
 /// </summary>
 internal sealed class ConcurrencyRateLimiter(
-    LeaseQueue leases, ConcurrencyLimit limit, string key, Func<RedisAvailability> availabilityOf, LocalLimits locals,
-    RateLimitMetrics metrics, TimeProvider clock)
+    LeaseQueue leases,
+    ConcurrencyLimit limit,
+    string key,
+    Func<RedisAvailability> availabilityOf,
+    LocalLimits locals,
+    RateLimitMetrics metrics,
+    TimeProvider clock)
     : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
 {
-    protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
+    protected override async ValueTask<RateLimitDecision> AskAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken)
     {
         using var timeout = new CancellationTokenSource(limit.DecisionTimeout, Clock);
         using var cancelled = cancellationToken.UnsafeRegister(
@@ -26,7 +34,9 @@ internal sealed class ConcurrencyRateLimiter(
     }
 
     protected override async Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+        PermitWaiter waiter,
+        RateLimitDecision refusal,
+        CancellationToken cancellationToken)
     {
         using var withdrawn = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
@@ -36,9 +46,11 @@ internal sealed class ConcurrencyRateLimiter(
             {
                 await withdrawn.CancelAsync().ConfigureAwait(false);
             }
+
             return await acquiring.ConfigureAwait(false);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
+        catch (Exception e)
+            when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
         {
             // The limiter was disposed, or Redis was unavailable the whole time.
             return refusal;

@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits the number of permits per time window. The first permit starts the window. This is the simplest limit, but it allows a burst of
-/// up to twice the limit: at the end of one window and the start of the next.
+/// Limits the number of permits per time window. The first permit starts the window. This is the simplest limit, but it
+/// allows a burst of up to twice the limit: at the end of one window and the start of the next.
 /// </summary>
 public sealed record FixedWindowLimit : TimedRateLimit
 {

@@ -3,42 +3,52 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Creates rate limiters that all processes share. The limiters derive from <see cref="RateLimiter"/>, so you can use them with the ASP.NET
-/// Core rate limiting middleware. This service and its limiters are safe for concurrent use.
+/// Creates rate limiters that all processes share. The limiters derive from <see cref="RateLimiter"/>, so you can use
+/// them with the ASP.NET Core rate limiting middleware. This service and its limiters are safe for concurrent use.
 /// </summary>
 /// <remarks>
 /// <para>
-/// Each decision runs one Redis script and takes at most <see cref="RedisRateLimit.DecisionTimeout"/>. After a failure, the limiters do not
-/// call Redis again for half a second. A cancelled or timed-out call may use up permits, but it never lets callers exceed the limit.
+/// Each decision runs one Redis script and takes at most <see cref="RedisRateLimit.DecisionTimeout"/>. After a failure,
+/// the limiters do not call Redis again for half a second. A cancelled or timed-out call may use up permits, but it
+/// never lets callers exceed the limit.
 /// </para>
 /// <para>
-/// Call <c>AcquireAsync</c>. <c>AttemptAcquire</c> always fails and takes no permit, because it could only ask Redis by blocking a thread.
-/// The ASP.NET Core middleware calls both methods, one after the other.
+/// Call <c>AcquireAsync</c>. <c>AttemptAcquire</c> always fails and takes no permit, because it could only ask Redis by
+/// blocking a thread. The ASP.NET Core middleware calls both methods, one after the other.
 /// </para>
 /// <para>
-/// A failover can lose Redis's record of the most recent permits. In the worst case, callers can then use the whole limit a second time.
+/// A failover can lose Redis's record of the most recent permits. In the worst case, callers can then use the whole
+/// limit a second time.
 /// </para>
 /// </remarks>
 public interface IRateLimiters
 {
-    /// <summary>Creates a limiter for one partition. The partition's state stays in Redis after the limiter is disposed.</summary>
+    /// <summary>
+    /// Creates a limiter for one partition. The partition's state stays in Redis after the limiter is disposed.
+    /// </summary>
     /// <param name="limit">The limit.</param>
-    /// <param name="partition">The partition name, for example a customer id. Any text is allowed. Metrics do not include the name.</param>
+    /// <param name="partition">
+    /// The partition name, for example a customer id. Any text is allowed. Metrics do not include the name.
+    /// </param>
     /// <exception cref="ArgumentException">An option is out of range. The message names the option.</exception>
     /// <exception cref="ObjectDisposedException">This object is disposed.</exception>
     RateLimiter Create(RedisRateLimit limit, string partition);
 
     /// <summary>
-    /// Returns a partition for <c>AddPolicy</c> or <c>PartitionedRateLimiter.Create</c>. .NET creates its limiter on first use and disposes
-    /// it after a few idle seconds.
+    /// Returns a partition for <c>AddPolicy</c> or <c>PartitionedRateLimiter.Create</c>. .NET creates its limiter on
+    /// first use and disposes it after a few idle seconds.
     /// </summary>
     /// <inheritdoc cref="Create" path="/param"/>
     RateLimitPartition<string> Partition(RedisRateLimit limit, string partition);
 
-    /// <summary>Creates a limiter that applies the limit separately to each partition, for example to each customer.</summary>
+    /// <summary>
+    /// Creates a limiter that applies the limit separately to each partition, for example to each customer.
+    /// </summary>
     /// <typeparam name="TResource">The type of the rate-limited resource, for example a request.</typeparam>
     /// <param name="limit">The limit.</param>
     /// <param name="partition">A function that returns the name of a resource's partition.</param>
     /// <inheritdoc cref="Create" path="/exception"/>
-    PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition);
+    PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
+        RedisRateLimit limit,
+        Func<TResource, string> partition);
 }

@@ -3,8 +3,9 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The limits that this process enforces while Redis is unavailable. Local limits outlive the limiters that use them, because .NET disposes
-/// idle limiters. If each new limiter had its own local limit, callers could use all their permits again. Safe for concurrent use.
+/// The limits that this process enforces while Redis is unavailable. Local limits outlive the limiters that use them,
+/// because .NET disposes idle limiters. If each new limiter had its own local limit, callers could use all their
+/// permits again. Safe for concurrent use.
 /// </summary>
 internal sealed class LocalLimits : IAsyncDisposable
 {
@@ -18,13 +19,16 @@ internal sealed class LocalLimits : IAsyncDisposable
     public RateLimitDecision Decide(string key, RedisRateLimit limit, int permits)
     {
         var partition = new Partition(key, limit);
-        // A local limiter throws an exception if this number exceeds its limit. A request for zero permits returns its current state.
+
+        // A local limiter throws an exception if this number exceeds its limit. A request for zero permits returns its
+        // current state.
         var isPossible = permits <= limit.LocalPermits;
         var lease = _limiters.Value.AttemptAcquire(partition, isPossible ? permits : 0);
         var isHeld = isPossible && lease.IsAcquired && limit is ConcurrencyLimit;
         if (!isHeld)
         {
-            // Only permits from a concurrency limit need to be returned. Other limits replenish their permits over time.
+            // Only permits from a concurrency limit need to be returned. Other limits replenish their permits over
+            // time.
             lease.Dispose();
         }
 

@@ -6,7 +6,8 @@ namespace AspireRedis.Coordination;
 internal sealed class PermitWaiter(long number, int permits)
 {
     // Asynchronous, so that the thread that sets the decision does not run the caller's code.
-    private readonly TaskCompletionSource<RateLimitDecision> _decision = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<RateLimitDecision> _decision
+        = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public long Number => number;
 

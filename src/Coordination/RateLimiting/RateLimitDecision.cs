@@ -7,7 +7,8 @@ internal readonly record struct RateLimitDecision
     public bool IsPermitted { get; init; }
 
     /// <summary>
-    /// Gets a value indicating whether the permits are reserved for this caller and become available after <see cref="RetryAfter"/>.
+    /// Gets a value indicating whether the permits are reserved for this caller and become available after
+    /// <see cref="RetryAfter"/>.
     /// </summary>
     public bool IsReserved { get; init; }
 
@@ -27,7 +28,8 @@ internal readonly record struct RateLimitDecision
     public RedisValue Ticket { get; init; }
 
     /// <summary>
-    /// Gets the action that returns the permits when the caller disposes its lease; null if the limit replenishes permits over time.
+    /// Gets the action that returns the permits when the caller disposes its lease; null if the limit replenishes
+    /// permits over time.
     /// </summary>
     public Action? Release { get; init; }
 }

@@ -2,20 +2,29 @@ using System.Diagnostics.Metrics;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The metrics of one policy. There is no partition tag, because a policy can have one partition per customer.</summary>
+/// <summary>
+/// The metrics of one policy. There is no partition tag, because a policy can have one partition per customer.
+/// </summary>
 internal sealed class RateLimitMetrics(string policy)
 {
     private static readonly Counter<long> s_decisions = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.ratelimit.decisions", "{decision}", "Rate limit decisions, by outcome and source.");
+        "redis.ratelimit.decisions",
+        "{decision}",
+        "Rate limit decisions, by outcome and source.");
 
     private static readonly Counter<long> s_fallbacks = CoordinationDiagnostics.Meter.CreateCounter<long>(
-        "redis.ratelimit.fallbacks", "{decision}", "Decisions made without Redis.");
+        "redis.ratelimit.fallbacks",
+        "{decision}",
+        "Decisions made without Redis.");
 
     private static readonly UpDownCounter<long> s_queued = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.ratelimit.queued", "{caller}", "Callers in this process that are waiting for permits.");
+        "redis.ratelimit.queued",
+        "{caller}",
+        "Callers in this process that are waiting for permits.");
 
     private static readonly Histogram<double> s_duration = CoordinationDiagnostics.Duration(
-        "redis.ratelimit.decision.duration", "Duration of calls to acquire permits, including the time in the queue.");
+        "redis.ratelimit.decision.duration",
+        "Duration of calls to acquire permits, including the time in the queue.");
 
     private static readonly KeyValuePair<string, object?>[] s_sources = Enum.GetNames<RateLimitSource>()
         .Select(name => new KeyValuePair<string, object?>("redis.ratelimit.source", name.ToLowerInvariant()))

@@ -2,15 +2,24 @@ using System.Threading.RateLimiting;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The state of a limit after a decision. It provides the values for the HTTP headers RateLimit-Policy and RateLimit.</summary>
+/// <summary>
+/// The state of a limit after a decision. It provides the values for the HTTP headers RateLimit-Policy and RateLimit.
+/// </summary>
 /// <param name="Policy">The policy name; see <see cref="RedisRateLimit.Policy"/>.</param>
 /// <param name="Limit">The maximum number of permits. For a local decision, this is the process's own maximum.</param>
 /// <param name="Window">The time it takes to replenish all permits; null for a concurrency limit.</param>
 /// <param name="Remaining">The number of permits that are still available.</param>
-/// <param name="Reset">The time until all permits are available again if callers acquire no more; null if unknown.</param>
+/// <param name="Reset">
+/// The time until all permits are available again if callers acquire no more; null if unknown.
+/// </param>
 /// <param name="Source">The source of the decision.</param>
 public sealed record RateLimitStatus(
-    string Policy, int Limit, TimeSpan? Window, long Remaining, TimeSpan? Reset, RateLimitSource Source);
+    string Policy,
+    int Limit,
+    TimeSpan? Window,
+    long Remaining,
+    TimeSpan? Reset,
+    RateLimitSource Source);
 
 /// <summary>Specifies where a decision was made.</summary>
 public enum RateLimitSource
@@ -18,10 +27,14 @@ public enum RateLimitSource
     /// <summary>Redis made the decision. The limit applies to all processes together.</summary>
     Redis = 0,
 
-    /// <summary>This process made the decision, because Redis is unavailable. See <see cref="UnavailableBehavior.LocalLimit"/>.</summary>
+    /// <summary>
+    /// This process made the decision, because Redis is unavailable. See <see cref="UnavailableBehavior.LocalLimit"/>.
+    /// </summary>
     Local,
 
-    /// <summary>The limiter rejected the caller, because Redis is unavailable. See <see cref="UnavailableBehavior.Refuse"/>.</summary>
+    /// <summary>
+    /// The limiter rejected the caller, because Redis is unavailable. See <see cref="UnavailableBehavior.Refuse"/>.
+    /// </summary>
     Unavailable,
 }
 
@@ -31,6 +44,8 @@ public enum RateLimitSource
 /// </summary>
 public static class RateLimitMetadata
 {
-    /// <summary>Gets the metadata name of the <see cref="RateLimitStatus"/>. Each lease from <c>AcquireAsync</c> has a status.</summary>
+    /// <summary>
+    /// Gets the metadata name of the <see cref="RateLimitStatus"/>. Each lease from <c>AcquireAsync</c> has a status.
+    /// </summary>
     public static MetadataName<RateLimitStatus> Status { get; } = new("REDIS_RATE_LIMIT_STATUS");
 }

@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Tracks whether Redis replies to the limiters in time. While it does not, only one caller per <see cref="Pause"/> calls Redis, so that
-/// the others do not have to wait. Safe for concurrent use.
+/// Tracks whether Redis replies to the limiters in time. While it does not, only one caller per <see cref="Pause"/>
+/// calls Redis, so that the others do not have to wait. Safe for concurrent use.
 /// </summary>
 internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
 {
@@ -23,6 +23,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return true;
         }
+
         lock (_lock)
         {
             var isDue = clock.GetTimestamp() >= _retryAt;
@@ -30,6 +31,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
             {
                 SetRetry();
             }
+
             return isDue;
         }
     }
@@ -60,13 +62,16 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return;
         }
+
         lock (_lock)
         {
             SetRetry();
             if (!_isUnavailable)
             {
                 _isUnavailable = true;
-                logger.LogWarning("Redis is unavailable for rate limits: {Reason}. Each limit applies its WhenUnavailable setting until Redis is available again.",
+                logger.LogWarning(
+                    "Redis is unavailable for rate limits: {Reason}. "
+                    + "Each limit applies its WhenUnavailable setting until Redis is available again.",
                     exception is OperationCanceledException ? "no reply in time" : exception.Message);
             }
         }

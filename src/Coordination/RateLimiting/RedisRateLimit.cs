@@ -4,13 +4,13 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// A limit that all processes with the same <see cref="Policy"/> share: a <see cref="TokenBucketLimit"/>, <see cref="FixedWindowLimit"/>,
-/// <see cref="SlidingWindowLimit"/> or <see cref="ConcurrencyLimit"/>. A policy can have many partitions, for example one per customer. The
-/// limit applies to each partition separately.
+/// A limit that all processes with the same <see cref="Policy"/> share: a <see cref="TokenBucketLimit"/>,
+/// <see cref="FixedWindowLimit"/>, <see cref="SlidingWindowLimit"/> or <see cref="ConcurrencyLimit"/>. A policy can
+/// have many partitions, for example one per customer. The limit applies to each partition separately.
 /// </summary>
 /// <remarks>
-/// Redis stores only the permits in use, not the limit. If processes configure different limits for the same policy, each process enforces
-/// its own. Instances are immutable.
+/// Redis stores only the permits in use, not the limit. If processes configure different limits for the same policy,
+/// each process enforces its own. Instances are immutable.
 /// </remarks>
 public abstract record RedisRateLimit
 {
@@ -21,14 +21,15 @@ public abstract record RedisRateLimit
     }
 
     /// <summary>
-    /// Gets the policy name, which appears in Redis keys, metrics and HTTP headers. The name must have 1 to 64 ASCII letters, digits,
-    /// <c>.</c>, <c>_</c> and <c>-</c>.
+    /// Gets the policy name, which appears in Redis keys, metrics and HTTP headers. The name must have 1 to 64 ASCII
+    /// letters, digits, <c>.</c>, <c>_</c> and <c>-</c>.
     /// </summary>
     public required string Policy { get; init; }
 
     /// <summary>
-    /// Gets the maximum total number of permits that queued callers can wait for, in each partition and process. The oldest caller is
-    /// served first. If the queue is full, new callers are rejected. Default 0: callers are never queued.
+    /// Gets the maximum total number of permits that queued callers can wait for, in each partition and process. The
+    /// oldest caller is served first. If the queue is full, new callers are rejected. Default 0: callers are never
+    /// queued.
     /// </summary>
     public int QueueLimit { get; init; }
 
@@ -36,17 +37,20 @@ public abstract record RedisRateLimit
     public TimeSpan QueueTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Gets the maximum time to wait for Redis to decide, from 1 ms to 5 s. After this time, <see cref="WhenUnavailable"/> applies. Default
-    /// 250 ms.
+    /// Gets the maximum time to wait for Redis to decide, from 1 ms to 5 s. After this time,
+    /// <see cref="WhenUnavailable"/> applies. Default 250 ms.
     /// </summary>
     public TimeSpan DecisionTimeout { get; init; } = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Gets the limiter's behavior while Redis is unavailable. Default <see cref="UnavailableBehavior.LocalLimit"/>.</summary>
+    /// <summary>
+    /// Gets the limiter's behavior while Redis is unavailable. Default <see cref="UnavailableBehavior.LocalLimit"/>.
+    /// </summary>
     public UnavailableBehavior WhenUnavailable { get; init; } = UnavailableBehavior.LocalLimit;
 
     /// <summary>
-    /// Gets the fraction of the limit that each process enforces on its own while Redis is unavailable, above 0 and at most 1. Each process
-    /// allows at least one permit. Default 0.5, which suits two processes. For N processes, use 1/N.
+    /// Gets the fraction of the limit that each process enforces on its own while Redis is unavailable, above 0 and at
+    /// most 1. Each process allows at least one permit. Default 0.5, which suits two processes. For N processes, use
+    /// 1/N.
     /// </summary>
     public double LocalShare { get; init; } = 0.5;
 
@@ -57,8 +61,8 @@ public abstract record RedisRateLimit
     internal abstract TimeSpan? Span { get; }
 
     /// <summary>
-    /// Gets a value indicating whether a full Redis must grant permits, because their holders free memory. Only token buckets and
-    /// concurrency limits support this.
+    /// Gets a value indicating whether a full Redis must grant permits, because their holders free memory. Only token
+    /// buckets and concurrency limits support this.
     /// </summary>
     internal bool EvenIfFull { get; init; }
 
@@ -66,8 +70,9 @@ public abstract record RedisRateLimit
     internal int LocalPermits => Math.Max(1, (int)(MaxPermits * LocalShare));
 
     /// <summary>
-    /// Creates the limiter that this process uses while Redis is unavailable. This limiter has no timer of its own, because .NET timers
-    /// cannot run for the longest allowed periods. <see cref="LocalLimits"/> replenishes its permits every 100 ms instead.
+    /// Creates the limiter that this process uses while Redis is unavailable. This limiter has no timer of its own,
+    /// because .NET timers cannot run for the longest allowed periods. <see cref="LocalLimits"/> replenishes its
+    /// permits every 100 ms instead.
     /// </summary>
     internal abstract RateLimiter CreateLocal();
 
@@ -79,12 +84,19 @@ public abstract record RedisRateLimit
             || !Policy.All(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '_' or '-'))
         {
             throw new ArgumentException(
-                $"{GetType().Name}.{nameof(Policy)} must be 1 to {MaxPolicyLength} letters, digits, '.', '_' and '-'.", nameof(Policy));
+                $"{GetType().Name}.{nameof(Policy)} must be 1 to {MaxPolicyLength} letters, digits, '.', '_' and '-'.",
+                nameof(Policy));
         }
+
         Check(nameof(QueueLimit), QueueLimit, QueueLimit >= 0, "must not be negative");
-        Check(nameof(QueueTimeout), QueueTimeout, QueueTimeout > TimeSpan.Zero && QueueTimeout <= TimeSpan.FromDays(1),
+        Check(
+            nameof(QueueTimeout),
+            QueueTimeout,
+            QueueTimeout > TimeSpan.Zero && QueueTimeout <= TimeSpan.FromDays(1),
             "must be above zero and at most a day");
-        Check(nameof(DecisionTimeout), DecisionTimeout,
+        Check(
+            nameof(DecisionTimeout),
+            DecisionTimeout,
             DecisionTimeout >= TimeSpan.FromMilliseconds(1) && DecisionTimeout <= RedisPrimary.DefaultRetryTimeout,
             "must be between 1 ms and 5 s");
         Check(nameof(WhenUnavailable), WhenUnavailable, Enum.IsDefined(WhenUnavailable), "must be a defined value");
@@ -109,23 +121,26 @@ public abstract record TimedRateLimit : RedisRateLimit
     }
 
     /// <summary>
-    /// Gets the maximum number of permits that a limiter takes from Redis in one call. The limiter keeps extra permits for later callers,
-    /// which then do not have to wait for Redis. Default 1: Redis decides each time, and the limit is exact.
+    /// Gets the maximum number of permits that a limiter takes from Redis in one call. The limiter keeps extra permits
+    /// for later callers, which then do not have to wait for Redis. Default 1: Redis decides each time, and the limit
+    /// is exact.
     /// </summary>
     /// <remarks>
     /// <para>
-    /// A limiter takes at most a tenth of the remaining permits. Close to the limit, it therefore takes no extra permits, and Redis decides
-    /// each time. The limiter returns unused permits to Redis after a second.
+    /// A limiter takes at most a tenth of the remaining permits. Close to the limit, it therefore takes no extra
+    /// permits, and Redis decides each time. The limiter returns unused permits to Redis after a second.
     /// </para>
     /// <para>
-    /// With a larger block size, the limit is approximate. Each process can exceed it by up to <c>BlockSize - 1</c> permits per window, by
-    /// using permits from the previous window. Callers can also be rejected while other processes still hold unused permits. If a process
-    /// crashes, its unused permits count as used.
+    /// With a larger block size, the limit is approximate. Each process can exceed it by up to <c>BlockSize - 1</c>
+    /// permits per window, by using permits from the previous window. Callers can also be rejected while other
+    /// processes still hold unused permits. If a process crashes, its unused permits count as used.
     /// </para>
     /// </remarks>
     public int BlockSize { get; init; } = 1;
 
-    /// <summary>Gets the script that takes, reserves and returns permits. The comments in the script describe its reply.</summary>
+    /// <summary>
+    /// Gets the script that takes, reserves and returns permits. The comments in the script describe its reply.
+    /// </summary>
     internal abstract RedisScript Script { get; }
 
     /// <summary>Gets a value indicating whether the script can reserve permits that are not available yet.</summary>
@@ -133,7 +148,9 @@ public abstract record TimedRateLimit : RedisRateLimit
 
     /// <summary>Returns the script arguments.</summary>
     /// <param name="permits">The number of permits to take, or a negative number to return permits.</param>
-    /// <param name="last"><c>1</c> to reserve permits; the ticket to return permits; otherwise, an empty string.</param>
+    /// <param name="last">
+    /// <c>1</c> to reserve permits; the ticket to return permits; otherwise, an empty string.
+    /// </param>
     /// <param name="ahead">The number of extra permits to take for later callers, if enough permits remain.</param>
     internal abstract RedisValue[] Arguments(int permits, RedisValue last, int ahead = 0);
 
@@ -146,7 +163,10 @@ public abstract record TimedRateLimit : RedisRateLimit
     private protected static long Microseconds(TimeSpan time) => time.Ticks / TimeSpan.TicksPerMicrosecond;
 
     private protected void CheckPeriod(string option, TimeSpan period)
-        => Check(option, period, period >= TimeSpan.FromMilliseconds(10) && period <= TimeSpan.FromDays(366),
+        => Check(
+            option,
+            period,
+            period >= TimeSpan.FromMilliseconds(10) && period <= TimeSpan.FromDays(366),
             "must be between 10 ms and 366 days");
 }
 
@@ -154,7 +174,8 @@ public abstract record TimedRateLimit : RedisRateLimit
 public enum UnavailableBehavior
 {
     /// <summary>
-    /// Each process enforces its own limit with <see cref="RedisRateLimit.LocalShare"/> of the permits. Callers are not queued.
+    /// Each process enforces its own limit with <see cref="RedisRateLimit.LocalShare"/> of the permits. Callers are not
+    /// queued.
     /// </summary>
     LocalLimit = 0,
 

@@ -3,8 +3,8 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces the limit of one partition. Redis makes the decisions; while it is unavailable, the local limit applies. Derived classes
-/// implement the calls to Redis and the queue of waiting callers. Safe for concurrent use.
+/// Enforces the limit of one partition. Redis makes the decisions; while it is unavailable, the local limit applies.
+/// Derived classes implement the calls to Redis and the queue of waiting callers. Safe for concurrent use.
 /// </summary>
 internal abstract class RedisRateLimiter : RateLimiter
 {
@@ -22,7 +22,11 @@ internal abstract class RedisRateLimiter : RateLimiter
     private bool _disposed;
 
     protected RedisRateLimiter(
-        RedisRateLimit limit, string key, Func<RedisAvailability> availabilityOf, LocalLimits locals, RateLimitMetrics metrics,
+        RedisRateLimit limit,
+        string key,
+        Func<RedisAvailability> availabilityOf,
+        LocalLimits locals,
+        RateLimitMetrics metrics,
         TimeProvider clock)
     {
         _limit = limit;
@@ -48,7 +52,9 @@ internal abstract class RedisRateLimiter : RateLimiter
     /// <summary>Gets the waiting callers in order of arrival. Guarded by <see cref="Gate"/>.</summary>
     protected SortedDictionary<long, PermitWaiter> Waiting { get; } = [];
 
-    /// <summary>Returns the statistics of this limiter. The number of available permits is as of the last decision.</summary>
+    /// <summary>
+    /// Returns the statistics of this limiter. The number of available permits is as of the last decision.
+    /// </summary>
     public override RateLimiterStatistics GetStatistics() => new()
     {
         CurrentAvailablePermits = Volatile.Read(ref _remaining),
@@ -58,7 +64,8 @@ internal abstract class RedisRateLimiter : RateLimiter
     };
 
     /// <summary>
-    /// Always fails, because a synchronous method could only ask Redis by blocking a thread. ASP.NET Core then calls <c>AcquireAsync</c>.
+    /// Always fails, because a synchronous method could only ask Redis by blocking a thread. ASP.NET Core then calls
+    /// <c>AcquireAsync</c>.
     /// </summary>
     protected sealed override RateLimitLease AttemptAcquireCore(int permitCount)
     {
@@ -74,8 +81,10 @@ internal abstract class RedisRateLimiter : RateLimiter
             {
                 _disposed = true;
             }
+
             RefuseWaiting();
         }
+
         base.Dispose(disposing);
     }
 
@@ -86,10 +95,13 @@ internal abstract class RedisRateLimiter : RateLimiter
     }
 
     /// <summary>
-    /// Requests a decision from Redis within <see cref="RedisRateLimit.DecisionTimeout"/>. If the call times out or is cancelled, Redis may
-    /// still take the permits.
+    /// Requests a decision from Redis within <see cref="RedisRateLimit.DecisionTimeout"/>. If the call times out or is
+    /// cancelled, Redis may still take the permits.
     /// </summary>
-    protected abstract ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken);
+    protected abstract ValueTask<RateLimitDecision> AskAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken);
 
     /// <summary>Returns a decision based on earlier replies, or null if Redis must decide.</summary>
     protected virtual RateLimitDecision? Recall(int permits, bool reserve) => null;
@@ -115,7 +127,9 @@ internal abstract class RedisRateLimiter : RateLimiter
     /// <param name="refusal">The decision to return if no permits are available in time.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     protected abstract Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken);
+        PermitWaiter waiter,
+        RateLimitDecision refusal,
+        CancellationToken cancellationToken);
 
     protected virtual void RefuseWaiting()
     {
@@ -130,17 +144,22 @@ internal abstract class RedisRateLimiter : RateLimiter
     }
 
     /// <summary>Returns the decision from Redis, or a local decision while Redis is unavailable.</summary>
-    protected async ValueTask<RateLimitDecision> DecideAsync(int permits, bool reserve, CancellationToken cancellationToken)
+    protected async ValueTask<RateLimitDecision> DecideAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken)
     {
         if (Recall(permits, reserve) is { } known)
         {
             return known;
         }
+
         var availability = _availabilityOf();
         if (!availability.ShouldTry())
         {
             return DecideWithoutRedis(permits);
         }
+
         var start = Clock.GetTimestamp();
         try
         {
@@ -148,6 +167,7 @@ internal abstract class RedisRateLimiter : RateLimiter
             availability.ReportSuccess();
             return decision;
         }
+
         // In a standby region, the caller needs the exception, because it names the active region.
         catch (Exception e) when (!cancellationToken.IsCancellationRequested
             && e is not RegionNotActiveException
@@ -158,7 +178,9 @@ internal abstract class RedisRateLimiter : RateLimiter
         }
     }
 
-    protected sealed override async ValueTask<RateLimitLease> AcquireAsyncCore(int permitCount, CancellationToken cancellationToken)
+    protected sealed override async ValueTask<RateLimitLease> AcquireAsyncCore(
+        int permitCount,
+        CancellationToken cancellationToken)
     {
         Check(permitCount);
         var start = Clock.GetTimestamp();
@@ -204,6 +226,7 @@ internal abstract class RedisRateLimiter : RateLimiter
                 return decision;
             }
         }
+
         var waiter = new PermitWaiter(number, permits);
         lock (Gate)
         {
@@ -211,9 +234,11 @@ internal abstract class RedisRateLimiter : RateLimiter
             {
                 return decision;
             }
+
             Waiting.Add(number, waiter);
             _queued += permits;
         }
+
         _metrics.Queued();
         try
         {
@@ -227,8 +252,8 @@ internal abstract class RedisRateLimiter : RateLimiter
     }
 
     /// <summary>
-    /// Returns whether other callers are already waiting, so that a new caller does not overtake them. Concurrency limits do not need this
-    /// check, because their queue is in Redis.
+    /// Returns whether other callers are already waiting, so that a new caller does not overtake them. Concurrency
+    /// limits do not need this check, because their queue is in Redis.
     /// </summary>
     private bool MustWait()
     {
@@ -236,6 +261,7 @@ internal abstract class RedisRateLimiter : RateLimiter
         {
             return false;
         }
+
         lock (Gate)
         {
             return Waiting.Count > 0;
@@ -245,10 +271,13 @@ internal abstract class RedisRateLimiter : RateLimiter
     private void Check(int permitCount)
     {
         ObjectDisposedException.ThrowIf(Volatile.Read(ref _disposed), this);
+
         if (permitCount > _limit.MaxPermits)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(permitCount), permitCount, $"The limit {_limit.Policy} allows at most {_limit.MaxPermits} permits at once.");
+                nameof(permitCount),
+                permitCount,
+                $"The limit {_limit.Policy} allows at most {_limit.MaxPermits} permits at once.");
         }
     }
 
@@ -265,6 +294,7 @@ internal abstract class RedisRateLimiter : RateLimiter
         {
             return new RateLimitDecision { Source = RateLimitSource.Unavailable, RetryAfter = RedisAvailability.Pause };
         }
+
         return _locals.Decide(Key, _limit, permits);
     }
 
@@ -275,7 +305,8 @@ internal abstract class RedisRateLimiter : RateLimiter
         public override bool IsAcquired => decision.IsPermitted;
 
         public override IEnumerable<string> MetadataNames
-            => new[] { RateLimitMetadata.Status.Name, MetadataName.RetryAfter.Name }.Where(name => TryGetMetadata(name, out _));
+            => new[] { RateLimitMetadata.Status.Name, MetadataName.RetryAfter.Name }.Where(
+                name => TryGetMetadata(name, out _));
 
         public override bool TryGetMetadata(string metadataName, out object? metadata)
         {
@@ -301,7 +332,13 @@ internal abstract class RedisRateLimiter : RateLimiter
         private RateLimitStatus GetStatus()
         {
             var permits = decision.Source == RateLimitSource.Local ? limit.LocalPermits : limit.MaxPermits;
-            return new RateLimitStatus(limit.Policy, permits, limit.Span, decision.Remaining, decision.Reset, decision.Source);
+            return new RateLimitStatus(
+                limit.Policy,
+                permits,
+                limit.Span,
+                decision.Remaining,
+                decision.Reset,
+                decision.Source);
         }
     }
 }

@@ -17,6 +17,7 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
     private readonly LeaseTelemetry _leaseTelemetry;
+
     // One per shard, because a shard can be unavailable while the others respond.
     private readonly ConcurrentDictionary<int, RedisAvailability> _availabilities = new();
     private readonly ConcurrentDictionary<string, RateLimitMetrics> _metrics = new(StringComparer.Ordinal);
@@ -29,7 +30,10 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     /// <param name="deployment">The deployment that stores the permits in use.</param>
     /// <param name="clock">The clock for timeouts and delays in this process; null for the system clock.</param>
     /// <param name="logger">The logger; null to disable logging.</param>
-    public RedisRateLimiters(RedisDeployment deployment, TimeProvider? clock = null, ILogger<RedisRateLimiters>? logger = null)
+    public RedisRateLimiters(
+        RedisDeployment deployment,
+        TimeProvider? clock = null,
+        ILogger<RedisRateLimiters>? logger = null)
     {
         ArgumentNullException.ThrowIfNull(deployment);
         _deployment = deployment;
@@ -53,7 +57,16 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
             // The key includes the type of limit, because a script cannot read the state of another type.
             var timedKey = $"{key}:{timed.Script.Name}";
             var group = _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script));
-            return new TimedRateLimiter(_deployment, group, timed, timedKey, availability, _locals, metrics, _clock, _logger);
+            return new TimedRateLimiter(
+                _deployment,
+                group,
+                timed,
+                timedKey,
+                availability,
+                _locals,
+                metrics,
+                _clock,
+                _logger);
         }
 
         if (limit is ConcurrencyLimit concurrency)
@@ -74,18 +87,22 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     /// <inheritdoc/>
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
+    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
+        RedisRateLimit limit,
+        Func<TResource, string> partition)
     {
         ArgumentNullException.ThrowIfNull(limit);
         ArgumentNullException.ThrowIfNull(partition);
         ObjectDisposedException.ThrowIf(_disposed, this);
         limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(resource => Partition(limit, partition(resource)), StringComparer.Ordinal);
+        return PartitionedRateLimiter.Create<TResource, string>(
+            resource => Partition(limit, partition(resource)),
+            StringComparer.Ordinal);
     }
 
     /// <summary>
-    /// Stops the limiters. Callers that are waiting for a concurrency limit get an <see cref="ObjectDisposedException"/>. Acquired leases
-    /// remain valid.
+    /// Stops the limiters. Callers that are waiting for a concurrency limit get an
+    /// <see cref="ObjectDisposedException"/>. Acquired leases remain valid.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -95,8 +112,8 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c>. Customers may choose partition names. A name that is
-    /// long or has unusual characters is therefore replaced by <c>~</c> and its SHA-256 hash.
+    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c>. Customers may choose partition
+    /// names. A name that is long or has unusual characters is therefore replaced by <c>~</c> and its SHA-256 hash.
     /// </summary>
     internal static string KeyOf(string policy, string partition)
     {
@@ -114,7 +131,10 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     private RedisAvailability AvailabilityOf(RedisKey key)
     {
         var shard = _deployment.PrimaryOf(key).Index;
-        return _availabilities.GetOrAdd(shard, static (_, owner) => new RedisAvailability(owner._clock, owner._logger), this);
+        return _availabilities.GetOrAdd(
+            shard,
+            static (_, owner) => new RedisAvailability(owner._clock, owner._logger),
+            this);
     }
 
     private LeaseQueue QueueOf(int permitLimit)

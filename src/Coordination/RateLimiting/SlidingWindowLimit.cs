@@ -4,9 +4,9 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits the number of permits in any period as long as <see cref="Window"/>. The window is divided into segments, and permits become
-/// available again when their segment has left the window. With 100 segments, callers can use at least 99% of the limit. For each
-/// partition, Redis stores a hash with one field per segment in use.
+/// Limits the number of permits in any period as long as <see cref="Window"/>. The window is divided into segments, and
+/// permits become available again when their segment has left the window. With 100 segments, callers can use at least
+/// 99% of the limit. For each partition, Redis stores a hash with one field per segment in use.
 /// </summary>
 public sealed record SlidingWindowLimit : TimedRateLimit
 {
@@ -19,8 +19,8 @@ public sealed record SlidingWindowLimit : TimedRateLimit
     public required TimeSpan Window { get; init; }
 
     /// <summary>
-    /// Gets the number of segments, from 1 to 1000. Each segment must be at least 1 ms long. Default 100, or fewer for windows shorter than
-    /// 100 ms.
+    /// Gets the number of segments, from 1 to 1000. Each segment must be at least 1 ms long. Default 100, or fewer for
+    /// windows shorter than 100 ms.
     /// </summary>
     public int? Segments { get; init; }
 

@@ -6,12 +6,20 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces a <see cref="TimedRateLimit"/> for one partition. Callers in this process are served in order of arrival. A rejection from
-/// Redis includes the time until permits are available, and the limiter does not call Redis again before then.
+/// Enforces a <see cref="TimedRateLimit"/> for one partition. Callers in this process are served in order of arrival. A
+/// rejection from Redis includes the time until permits are available, and the limiter does not call Redis again before
+/// then.
 /// </summary>
 internal sealed class TimedRateLimiter(
-    RedisDeployment deployment, ScriptGroup group, TimedRateLimit limit, string key, Func<RedisAvailability> availabilityOf,
-    LocalLimits locals, RateLimitMetrics metrics, TimeProvider clock, ILogger logger)
+    RedisDeployment deployment,
+    ScriptGroup group,
+    TimedRateLimit limit,
+    string key,
+    Func<RedisAvailability> availabilityOf,
+    LocalLimits locals,
+    RateLimitMetrics metrics,
+    TimeProvider clock,
+    ILogger logger)
     : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
 {
     // Task.Delay has a maximum duration, so the limiter divides long waits.
@@ -19,8 +27,8 @@ internal sealed class TimedRateLimiter(
 
     private static readonly TimeSpan s_blockLifetime = TimeSpan.FromSeconds(1);
 
-    // A caller that floods the service is rejected without a call to Redis. If rejections were reused for longer, callers would miss
-    // permits that others have returned in the meantime.
+    // A caller that floods the service is rejected without a call to Redis. If rejections were reused for longer,
+    // callers would miss permits that others have returned in the meantime.
     private static readonly TimeSpan s_refusalLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly RedisKey[] _keys = [key];
@@ -36,6 +44,7 @@ internal sealed class TimedRateLimiter(
         {
             return block.Decision;
         }
+
         if (reserve || _refusal is not { } refusal || permits < refusal.Permits)
         {
             return null;
@@ -51,10 +60,14 @@ internal sealed class TimedRateLimiter(
         return null;
     }
 
-    protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
+    protected override async ValueTask<RateLimitDecision> AskAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken)
     {
         var sentAt = Clock.GetTimestamp();
         RedisValue last = reserve && limit.CanReserve ? "1" : RedisValue.EmptyString;
+
         // Only one caller at a time takes a block, so that the limiter never holds two blocks.
         RateLimitDecision decision;
         if (permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0)
@@ -73,11 +86,14 @@ internal sealed class TimedRateLimiter(
         {
             _refusal = new Refusal(permits, decision, sentAt);
         }
+
         return decision;
     }
 
     protected override async Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+        PermitWaiter waiter,
+        RateLimitDecision refusal,
+        CancellationToken cancellationToken)
     {
         bool isServed;
         lock (Gate)
@@ -85,13 +101,17 @@ internal sealed class TimedRateLimiter(
             isServed = _isServing;
             _isServing = true;
         }
+
         if (!isServed)
         {
             var delay = limit.CanReserve ? TimeSpan.Zero : refusal.RetryAfter ?? TimeSpan.Zero;
             _ = Background.Start(() => ServeAsync(delay));
         }
+
         using var timeout = new CancellationTokenSource(limit.QueueTimeout, Clock);
-        var onCancelled = cancellationToken.UnsafeRegister((_, token) => Withdraw(waiter, w => w.TryCancel(token)), null);
+        var onCancelled = cancellationToken.UnsafeRegister(
+            (_, token) => Withdraw(waiter, w => w.TryCancel(token)),
+            null);
         await using var onCancelledScope = onCancelled.ConfigureAwait(false);
         var onTimeout = timeout.Token.UnsafeRegister(_ => Withdraw(waiter, w => w.TryDecide(refusal)), null);
         await using var onTimeoutScope = onTimeout.ConfigureAwait(false);
@@ -127,23 +147,26 @@ internal sealed class TimedRateLimiter(
     }
 
     /// <summary>
-    /// Takes permits for a caller, and a block of extra permits for later callers. The call continues if the caller stops waiting, because
-    /// later callers can still use the block.
+    /// Takes permits for a caller, and a block of extra permits for later callers. The call continues if the caller
+    /// stops waiting, because later callers can still use the block.
     /// </summary>
     private async Task<RateLimitDecision> TakeBlockAsync(int permits, RedisValue last)
     {
         try
         {
             var ahead = _block is { IsEmpty: false } ? 0 : limit.BlockSize - permits;
-            var reply = await group.CallAsync(deployment, _keys, limit.Arguments(permits, last, ahead)).ConfigureAwait(false);
+            var reply = await group.CallAsync(deployment, _keys, limit.Arguments(permits, last, ahead))
+                .ConfigureAwait(false);
             var decision = DecisionOf(reply);
             if (decision.ExtraPermits > 0)
             {
                 var block = new PermitBlock(decision.ExtraPermits, decision);
                 _block = block;
+
                 // Outside the caller's trace, which would otherwise last until the permits are returned.
                 _ = Background.Start(() => ReturnUnusedAsync(block));
             }
+
             return decision;
         }
         finally
@@ -174,9 +197,11 @@ internal sealed class TimedRateLimiter(
             {
                 return;
             }
+
             // The next caller may need fewer permits, which can be available sooner.
             _sleep?.Cancel();
         }
+
         end(waiter);
     }
 
@@ -205,17 +230,22 @@ internal sealed class TimedRateLimiter(
         }
         catch (Exception e)
         {
-            logger.LogWarning(e, "Rejected all callers waiting for the rate limit {Policy}, because of an unexpected error.", limit.Policy);
+            logger.LogWarning(
+                e,
+                "Rejected all callers waiting for the rate limit {Policy}, because of an unexpected error.",
+                limit.Policy);
             lock (Gate)
             {
                 _isServing = false;
             }
+
             RefuseWaiting();
         }
     }
 
     /// <summary>
-    /// Returns the number of permits that the first caller needs. If no caller is waiting, marks this loop as ended and returns null.
+    /// Returns the number of permits that the first caller needs. If no caller is waiting, marks this loop as ended and
+    /// returns null.
     /// </summary>
     private int? NextPermits()
     {
@@ -228,15 +258,15 @@ internal sealed class TimedRateLimiter(
     }
 
     /// <summary>
-    /// Returns the first waiting caller that needs exactly this number of permits, or any number if <paramref name="permits"/> is null.
-    /// Returns null if there is no such caller.
+    /// Returns the first waiting caller that needs exactly this number of permits, or any number if
+    /// <paramref name="permits"/> is null. Returns null if there is no such caller.
     /// </summary>
     private PermitWaiter? Next(int? permits)
         => Waiting.Values.FirstOrDefault(waiter => permits is null || waiter.Permits == permits);
 
     /// <summary>
-    /// Waits until reserved permits are available, and passes them to the first caller that needs this number of permits. If there is none,
-    /// returns the permits to Redis.
+    /// Waits until reserved permits are available, and passes them to the first caller that needs this number of
+    /// permits. If there is none, returns the permits to Redis.
     /// </summary>
     private async Task UseReservationAsync(int permits, RateLimitDecision reservation)
     {
@@ -255,6 +285,7 @@ internal sealed class TimedRateLimiter(
                 return;
             }
         }
+
         Deliver(permits, reservation with { IsPermitted = true, IsReserved = false, RetryAfter = null });
     }
 
@@ -269,8 +300,10 @@ internal sealed class TimedRateLimiter(
             {
                 return false;
             }
+
             _sleep = woken;
         }
+
         // Timers have a resolution of 1 ms. If the time were rounded down, the limiter would call Redis too early.
         var milliseconds = Math.Min(wait.TotalMilliseconds, s_maxSleep.TotalMilliseconds);
         var delay = TimeSpan.FromMilliseconds(Math.Ceiling(milliseconds));
@@ -279,11 +312,13 @@ internal sealed class TimedRateLimiter(
         {
             _sleep = null;
         }
+
         return true;
     }
 
     /// <summary>
-    /// Passes a decision to the first caller that needs this number of permits. If there is none, returns the permits to Redis.
+    /// Passes a decision to the first caller that needs this number of permits. If there is none, returns the permits
+    /// to Redis.
     /// </summary>
     private void Deliver(int permits, RateLimitDecision decision)
     {
@@ -296,6 +331,7 @@ internal sealed class TimedRateLimiter(
                 Remove(waiter);
             }
         }
+
         if (waiter is not null)
         {
             waiter.TryDecide(decision);
@@ -314,7 +350,11 @@ internal sealed class TimedRateLimiter(
         }
         catch (Exception e)
         {
-            logger.LogDebug(e, "Could not return {Permits} unused permits of the rate limit {Policy}.", permits, limit.Policy);
+            logger.LogDebug(
+                e,
+                "Could not return {Permits} unused permits of the rate limit {Policy}.",
+                permits,
+                limit.Policy);
         }
     }
 
@@ -329,7 +369,10 @@ internal sealed class TimedRateLimiter(
 
         public bool IsEmpty => Volatile.Read(ref _left) == 0;
 
-        /// <summary>Takes permits from the block. Returns false if too few permits are left, or if <paramref name="count"/> is 0.</summary>
+        /// <summary>
+        /// Takes permits from the block. Returns false if too few permits are left, or if <paramref name="count"/> is
+        /// 0.
+        /// </summary>
         public bool TryTake(int count)
         {
             var left = Volatile.Read(ref _left);
@@ -340,8 +383,10 @@ internal sealed class TimedRateLimiter(
                 {
                     return true;
                 }
+
                 left = seen;
             }
+
             return false;
         }
 

@@ -4,9 +4,9 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits permits with a token bucket that is refilled at a constant rate. In any period <c>t</c>, callers can acquire at most
-/// <c>TokenLimit + TokensPerPeriod * t / ReplenishmentPeriod</c> permits. The algorithm is GCRA (ITU-T I.371, annex A). Redis stores six
-/// numbers per partition.
+/// Limits permits with a token bucket that is refilled at a constant rate. In any period <c>t</c>, callers can acquire
+/// at most <c>TokenLimit + TokensPerPeriod * t / ReplenishmentPeriod</c> permits. The algorithm is GCRA (ITU-T I.371,
+/// annex A). Redis stores six numbers per partition.
 /// </summary>
 public sealed record TokenBucketLimit : TimedRateLimit
 {
@@ -17,7 +17,9 @@ public sealed record TokenBucketLimit : TimedRateLimit
     /// <summary>Gets the capacity of the bucket, which is also the largest possible burst. At least 1.</summary>
     public required int TokenLimit { get; init; }
 
-    /// <summary>Gets the number of tokens to add per period, at least 1. They are added one by one during the period.</summary>
+    /// <summary>
+    /// Gets the number of tokens to add per period, at least 1. They are added one by one during the period.
+    /// </summary>
     public required int TokensPerPeriod { get; init; }
 
     /// <summary>Gets the length of the replenishment period, from 10 ms to 366 days. Default 1 s.</summary>
@@ -36,7 +38,8 @@ public sealed record TokenBucketLimit : TimedRateLimit
 
     internal override RateLimiter CreateLocal()
     {
-        // .NET adds all tokens of a period at once, whereas Redis adds them one by one. Short periods make this difference small.
+        // .NET adds all tokens of a period at once, whereas Redis adds them one by one. Short periods make this
+        // difference small.
         var perSecond = TokensPerPeriod * LocalShare / ReplenishmentPeriod.TotalSeconds;
         var tokens = (int)Math.Clamp(Math.Ceiling(perSecond / 10), 1, LocalPermits);
         return new TokenBucketRateLimiter(new TokenBucketRateLimiterOptions
@@ -56,6 +59,10 @@ public sealed record TokenBucketLimit : TimedRateLimit
         CheckPeriod(nameof(ReplenishmentPeriod), ReplenishmentPeriod);
 
         var refillDays = ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod;
-        Check(nameof(TokenLimit), TokenLimit, refillDays <= MaxRefillDays, $"must be replenished within {MaxRefillDays} days");
+        Check(
+            nameof(TokenLimit),
+            TokenLimit,
+            refillDays <= MaxRefillDays,
+            $"must be replenished within {MaxRefillDays} days");
     }
 }

@@ -2,7 +2,9 @@ using System.Threading.RateLimiting;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The answer to <c>AttemptAcquire</c> from a limiter that decides only in <c>AcquireAsync</c>. Immutable.</summary>
+/// <summary>
+/// The answer to <c>AttemptAcquire</c> from a limiter that decides only in <c>AcquireAsync</c>. Immutable.
+/// </summary>
 internal sealed class UndecidedLease : RateLimitLease
 {
     public static UndecidedLease Instance { get; } = new();

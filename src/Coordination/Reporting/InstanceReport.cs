@@ -7,8 +7,14 @@ internal delegate Task<IReadOnlyList<FailedCheck>> HealthProbe(CancellationToken
 
 /// <summary>Describes an instance of a service for the page for operators, which may run in another process.</summary>
 internal sealed record InstanceReport(
-    string Id, string Service, string Process, bool IsRunning, StreamReport[] Streams, IReadOnlyList<ConsumerGroupRegistration> Groups,
-    JobReport[] Jobs, IReadOnlyList<FailedCheck> FailedChecks)
+    string Id,
+    string Service,
+    string Process,
+    bool IsRunning,
+    StreamReport[] Streams,
+    IReadOnlyList<ConsumerGroupRegistration> Groups,
+    JobReport[] Jobs,
+    IReadOnlyList<FailedCheck> FailedChecks)
 {
     /// <summary>Gets the time at which Redis stored the report, by the server's clock.</summary>
     public DateTimeOffset? At { get; init; }

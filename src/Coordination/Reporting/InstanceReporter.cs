@@ -6,16 +6,25 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Stores the report of this instance in Redis every five seconds, and reads the reports of all instances.</summary>
+/// <summary>
+/// Stores the report of this instance in Redis every five seconds, and reads the reports of all instances.
+/// </summary>
 internal sealed class InstanceReporter(
-    RedisDeployment deployment, EventTypes events, ConsumerGroupService consumers, JobStore jobs, JobAlarms alarms, TimeProvider clock,
-    IHostEnvironment? host = null, HealthProbe? probe = null) : BackgroundService
+    RedisDeployment deployment,
+    EventTypes events,
+    ConsumerGroupService consumers,
+    JobStore jobs,
+    JobAlarms alarms,
+    TimeProvider clock,
+    IHostEnvironment? host = null,
+    HealthProbe? probe = null) : BackgroundService
 {
     public const string Key = "redis:instances";
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(20);
-    private static readonly RedisScript s_report = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
+    private static readonly RedisScript s_report
+        = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
     private readonly Guid _instance = Guid.NewGuid();
@@ -28,7 +37,8 @@ internal sealed class InstanceReporter(
     public InstanceReport Describe()
     {
         var streamReports = events.Streams.Select(stream => new StreamReport(stream.Name, stream.Layout.Partitions));
-        var jobReports = jobs.Jobs.Select(job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
+        var jobReports = jobs.Jobs.Select(
+            job => new JobReport(job.Name, job.Options.OverdueAfter, job.Options.FreesMemory));
         return new InstanceReport(
             Id: $"{_instance:N}{_service}",
             Service: _service,
@@ -57,7 +67,8 @@ internal sealed class InstanceReporter(
             cancellationToken).ConfigureAwait(false);
         var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
 
-        // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses writes.
+        // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses
+        // writes.
         var oldest = reports.Max(report => report.At) - s_maxReportAge;
         return reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
     }
@@ -78,7 +89,8 @@ internal sealed class InstanceReporter(
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A health check that ran before the connection is open would report an outage.
-        await deployment.WaitUntilStartedAsync(stoppingToken).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await deployment.WaitUntilStartedAsync(stoppingToken).AsTask()
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await Loop.EveryAsync(
             s_interval,
             clock,
@@ -125,6 +137,7 @@ internal sealed class InstanceReporter(
         {
             return;
         }
+
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         RedisValue[] arguments = [report.Id, json, (long)s_maxReportAge.TotalMilliseconds];
         await deployment.EvaluateAsync(s_report, [Key], arguments, cancellationToken).ConfigureAwait(false);

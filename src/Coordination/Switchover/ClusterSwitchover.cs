@@ -8,21 +8,22 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Promotes a replica of a Redis Cluster shard without losing a write, for example before maintenance. It uses <c>CLUSTER FAILOVER</c>:
-/// the old primary pauses writes until the replica has caught up.
+/// Promotes a replica of a Redis Cluster shard without losing a write, for example before maintenance. It uses
+/// <c>CLUSTER FAILOVER</c>: the old primary pauses writes until the replica has caught up.
 /// </summary>
 /// <remarks>
 /// <para>
-/// Writes from this library wait during the switchover and then continue on the new primary. If the replica is not promoted within 5 s,
-/// Redis cancels the switchover, and writes continue on the old primary.
+/// Writes from this library wait during the switchover and then continue on the new primary. If the replica is not
+/// promoted within 5 s, Redis cancels the switchover, and writes continue on the old primary.
 /// </para>
 /// <para>
-/// If the replica has won an election recently, the call first waits for up to four times <c>cluster-node-timeout</c>. Without this, Redis
-/// 7.0 could count the old votes again. The other nodes would then ignore the new primary, and writes would be paused for 5 s.
+/// If the replica has won an election recently, the call first waits for up to four times <c>cluster-node-timeout</c>.
+/// Without this, Redis 7.0 could count the old votes again. The other nodes would then ignore the new primary, and
+/// writes would be paused for 5 s.
 /// </para>
 /// <para>
-/// The user needs permission for <c>CLUSTER</c>, <c>ROLE</c>, <c>CLIENT LIST</c> and <c>CONFIG GET</c> on all nodes. See
-/// https://redis.io/docs/latest/commands/cluster-failover/.
+/// The user needs permission for <c>CLUSTER</c>, <c>ROLE</c>, <c>CLIENT LIST</c> and <c>CONFIG GET</c> on all nodes.
+/// See https://redis.io/docs/latest/commands/cluster-failover/.
 /// </para>
 /// <para>Safe for concurrent use. If two switchovers of the same shard run at the same time, one of them fails.</para>
 /// </remarks>
@@ -33,6 +34,7 @@ public sealed class ClusterSwitchover
 
     private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
+
     // Redis itself cancels the switchover after 5 s.
     private static readonly TimeSpan s_promotionTimeout = TimeSpan.FromSeconds(6);
 
@@ -41,12 +43,16 @@ public sealed class ClusterSwitchover
     private readonly ILogger _logger;
 
     /// <summary>
-    /// Initializes a new instance of the <see cref="ClusterSwitchover"/> class. <see cref="RunAsync"/> connects to the servers.
+    /// Initializes a new instance of the <see cref="ClusterSwitchover"/> class. <see cref="RunAsync"/> connects to the
+    /// servers.
     /// </summary>
     /// <param name="options">The addresses of some cluster nodes, and the credentials.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="clock">The clock for pauses and time limits; null for the system clock.</param>
-    public ClusterSwitchover(ConfigurationOptions options, ILogger<ClusterSwitchover> logger, TimeProvider? clock = null)
+    public ClusterSwitchover(
+        ConfigurationOptions options,
+        ILogger<ClusterSwitchover> logger,
+        TimeProvider? clock = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(logger);
@@ -59,19 +65,24 @@ public sealed class ClusterSwitchover
     /// <summary>Promotes a replica of the shard that contains <paramref name="key"/>.</summary>
     /// <param name="key">Any key that belongs to the shard. It does not have to exist.</param>
     /// <param name="options">
-    /// The options; null for the defaults. <see cref="PlannedSwitchoverOptions.MaxPause"/> has no effect here, because Redis itself ends
-    /// the pause after 5 s.
+    /// The options; null for the defaults. <see cref="PlannedSwitchoverOptions.MaxPause"/> has no effect here, because
+    /// Redis itself ends the pause after 5 s.
     /// </param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It has no effect once the replica has been asked to become the primary.
+    /// The token to monitor for cancellation requests. It has no effect once the replica has been asked to become the
+    /// primary.
     /// </param>
     /// <returns>The old primary, the new primary, and the maximum time for which writes were paused.</returns>
-    /// <exception cref="SwitchoverException">The switchover failed, or the nodes did not agree on the new primary in time.</exception>
+    /// <exception cref="SwitchoverException">
+    /// The switchover failed, or the nodes did not agree on the new primary in time.
+    /// </exception>
     /// <exception cref="OperationCanceledException">
     /// The switchover was cancelled before it started. Writes continue on the old primary.
     /// </exception>
     public async Task<PlannedSwitchoverResult> RunAsync(
-        RedisKey key, PlannedSwitchoverOptions? options = null, CancellationToken cancellationToken = default)
+        RedisKey key,
+        PlannedSwitchoverOptions? options = null,
+        CancellationToken cancellationToken = default)
     {
         options ??= new PlannedSwitchoverOptions();
         options.Validate();
@@ -98,17 +109,26 @@ public sealed class ClusterSwitchover
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(replica.Address!));
 
             await WaitForAgreementAsync(slot, replica, from, links).ConfigureAwait(false);
-            var result = new PlannedSwitchoverResult(from.Address!, replica.Address!, paused, _clock.GetElapsedTime(start));
-            _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for at most {Paused:0} ms.",
-                EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), paused.TotalMilliseconds);
+            var result = new PlannedSwitchoverResult(
+                from.Address!,
+                replica.Address!,
+                paused,
+                _clock.GetElapsedTime(start));
+            _logger.LogInformation(
+                "{To} has replaced {From} as the primary. Writes were paused for at most {Paused:0} ms.",
+                EndPointCollection.ToString(result.To),
+                EndPointCollection.ToString(result.From),
+                paused.TotalMilliseconds);
             return result;
         }
         catch (Exception e) when (e.IsRedisError())
         {
             activity.Fail(e);
             throw new SwitchoverException(
-                $"A Redis node failed during the switchover. Check which node is the primary before you try again. {e.Message}",
-                promoted: false, e);
+                "A Redis node failed during the switchover. Check which node is the primary before you try again. "
+                + $"{e.Message}",
+                promoted: false,
+                e);
         }
         catch (SwitchoverException e)
         {
@@ -126,7 +146,9 @@ public sealed class ClusterSwitchover
 
     /// <summary>Asks the configured nodes, and all nodes that they report, for their view of the cluster.</summary>
     /// <returns>The views of the nodes that answered.</returns>
-    private async Task<List<ClusterView>> FindNodesAsync(Dictionary<EndPoint, NodeLink> links, CancellationToken cancellationToken)
+    private async Task<List<ClusterView>> FindNodesAsync(
+        Dictionary<EndPoint, NodeLink> links,
+        CancellationToken cancellationToken)
     {
         var views = new List<ClusterView>();
         var unvisited = _options.EndPoints.ToList();
@@ -136,6 +158,7 @@ public sealed class ClusterSwitchover
             {
                 links.Add(node, new NodeLink(node, reachedAt: null, _options, s_replyTimeout));
             }
+
             var reads = unvisited.Select(node => TryReadViewAsync(links[node], cancellationToken));
             var answers = await Task.WhenAll(reads).ConfigureAwait(false);
             views.AddRange(answers.OfType<ClusterView>());
@@ -157,8 +180,11 @@ public sealed class ClusterSwitchover
     }
 
     /// <summary>Returns the primary that serves a slot, and the replica that is the most up to date.</summary>
-    private async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(int slot, List<ClusterView> views,
-        Dictionary<EndPoint, NodeLink> links, CancellationToken cancellationToken)
+    private async Task<(ClusterNodeState Primary, ClusterNodeState Replica)> FindReplicaAsync(
+        int slot,
+        List<ClusterView> views,
+        Dictionary<EndPoint, NodeLink> links,
+        CancellationToken cancellationToken)
     {
         var primaryView = FindViewOfPrimary(slot, views);
         var primary = primaryView.Self;
@@ -168,7 +194,8 @@ public sealed class ClusterSwitchover
         }
 
         var primaryRole = await NodeRole.ReadAsync(links[primary.Address], cancellationToken).ConfigureAwait(false);
-        var replicas = primaryView.Nodes.Where(node => node.PrimaryId == primary.Id && !node.IsFailed && !node.IsUnknown);
+        var replicas = primaryView.Nodes.Where(
+            node => node.PrimaryId == primary.Id && !node.IsFailed && !node.IsUnknown);
         ClusterNodeState? best = null;
         var bestOffset = -1L;
         foreach (var replica in replicas)
@@ -196,12 +223,15 @@ public sealed class ClusterSwitchover
         return (primary, best);
     }
 
-    /// <summary>Returns the view of the primary that serves a slot, if the cluster is able to elect a new one.</summary>
+    /// <summary>
+    /// Returns the view of the primary that serves a slot, if the cluster is able to elect a new one.
+    /// </summary>
     private ClusterView FindViewOfPrimary(int slot, List<ClusterView> views)
     {
         if (views.Count == 0)
         {
-            throw new SwitchoverException("None of the cluster's nodes respond. Check the addresses and the credentials.");
+            throw new SwitchoverException(
+                "None of the cluster's nodes respond. Check the addresses and the credentials.");
         }
 
         var claims = new SlotClaims(_clock);
@@ -218,11 +248,13 @@ public sealed class ClusterSwitchover
             .ToHashSet();
         if (views.Count(view => voters.Contains(view.ReporterId)) <= voters.Count / 2)
         {
-            throw new SwitchoverException("Too few primaries answer. A majority of them must vote for the new primary.");
+            throw new SwitchoverException(
+                "Too few primaries answer. A majority of them must vote for the new primary.");
         }
 
         var primaryView = views.Find(view => view.ReporterId == owner)
-            ?? throw new SwitchoverException("The primary of the shard does not answer. Try again when it is available.");
+            ?? throw new SwitchoverException(
+                "The primary of the shard does not answer. Try again when it is available.");
         foreach (var view in views)
         {
             if (!view.Nodes.Any(node => node.Id == owner && node.IsPrimary))
@@ -236,8 +268,8 @@ public sealed class ClusterSwitchover
     }
 
     /// <summary>
-    /// Waits until Redis no longer counts the votes from the replica's last election. That election ended before the replica connected to
-    /// its current primary, so it is enough to check the age of this connection.
+    /// Waits until Redis no longer counts the votes from the replica's last election. That election ended before the
+    /// replica connected to its current primary, so it is enough to check the age of this connection.
     /// </summary>
     private async Task WaitForOldVotesToExpireAsync(NodeLink replica, CancellationToken cancellationToken)
     {
@@ -254,16 +286,20 @@ public sealed class ClusterSwitchover
             {
                 return;
             }
+
             voteLifetime ??= VoteLifetimeOf((object?[])replies[2]!);
             var remaining = voteLifetime.Value - ConnectionAgeOf((string)replies[1]!);
             if (remaining < TimeSpan.Zero)
             {
                 return;
             }
+
             if (waits == MaxWaitsForOldVotes)
             {
-                throw new SwitchoverException($"Replica {replica.Name} is not ready: it does not stay connected to its primary.");
+                throw new SwitchoverException(
+                    $"Replica {replica.Name} is not ready: it does not stay connected to its primary.");
             }
+
             _logger.LogInformation(
                 "{Replica} may have won an election recently. The switchover will start in {Seconds:0} s.",
                 replica.Name,
@@ -301,16 +337,22 @@ public sealed class ClusterSwitchover
             if (_clock.GetElapsedTime(requestedAt) > s_promotionTimeout)
             {
                 throw new SwitchoverException(
-                    $"{replica.Name} was not promoted within {s_promotionTimeout.TotalSeconds:0} s. Writes continue on the old primary.");
+                    $"{replica.Name} was not promoted within {s_promotionTimeout.TotalSeconds:0} s. "
+                    + "Writes continue on the old primary.");
             }
+
             await Task.Delay(s_pollInterval, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }
 
     /// <summary>
-    /// Waits until all nodes that answer report the new primary for the slot. The old primary must be one of these nodes.
+    /// Waits until all nodes that answer report the new primary for the slot. The old primary must be one of these
+    /// nodes.
     /// </summary>
-    private async Task WaitForAgreementAsync(int slot, ClusterNodeState promoted, ClusterNodeState former,
+    private async Task WaitForAgreementAsync(
+        int slot,
+        ClusterNodeState promoted,
+        ClusterNodeState former,
         Dictionary<EndPoint, NodeLink> links)
     {
         var start = _clock.GetTimestamp();
@@ -324,6 +366,7 @@ public sealed class ClusterSwitchover
             {
                 return;
             }
+
             if (_clock.GetElapsedTime(start) > PlannedSwitchoverOptions.AgreementTimeout)
             {
                 var missing = other is null
@@ -331,6 +374,7 @@ public sealed class ClusterSwitchover
                     : $"{other.Self.Name} does not report it as the primary";
                 throw new SwitchoverException($"{promoted.Name} was promoted, but {missing}.", promoted: true);
             }
+
             await Task.Delay(10 * s_pollInterval, _clock, CancellationToken.None).ConfigureAwait(false);
         }
     }

@@ -7,21 +7,24 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Promotes a replica without losing a write, for example before maintenance. It pauses writes, waits until all replicas have caught up,
-/// and lets a Sentinel promote one of them. The old primary becomes a replica.
+/// Promotes a replica without losing a write, for example before maintenance. It pauses writes, waits until all
+/// replicas have caught up, and lets a Sentinel promote one of them. The old primary becomes a replica.
 /// </summary>
 /// <remarks>
 /// <para>
-/// Writes from this library wait during the switchover and then continue on the new primary. To announce the switchover, the call sets the
-/// key <c>redis:switchover</c>, which expires after some seconds. Writes from other clients wait too, but then fail with a <c>READONLY</c>
-/// error. If the switchover fails before the promotion, all writes continue on the old primary.
+/// Writes from this library wait during the switchover and then continue on the new primary. To announce the
+/// switchover, the call sets the key <c>redis:switchover</c>, which expires after some seconds. Writes from other
+/// clients wait too, but then fail with a <c>READONLY</c> error. If the switchover fails before the promotion, all
+/// writes continue on the old primary.
 /// </para>
 /// <para>
-/// Do not use <c>SENTINEL FAILOVER</c> for this purpose. The old primary would accept writes for about ten more seconds, and lose them
-/// when it becomes a replica. The Redis command <c>FAILOVER</c> loses no writes, but the Sentinels then consider the old primary down and
-/// start another failover.
+/// Do not use <c>SENTINEL FAILOVER</c> for this purpose. The old primary would accept writes for about ten more
+/// seconds, and lose them when it becomes a replica. The Redis command <c>FAILOVER</c> loses no writes, but the
+/// Sentinels then consider the old primary down and start another failover.
 /// </para>
-/// <para>Safe for concurrent use. If two switchovers start at the same time, one of them fails before it pauses writes.</para>
+/// <para>
+/// Safe for concurrent use. If two switchovers start at the same time, one of them fails before it pauses writes.
+/// </para>
 /// </remarks>
 public sealed class PlannedSwitchover
 {
@@ -34,20 +37,28 @@ public sealed class PlannedSwitchover
     private readonly ILogger _logger;
 
     /// <summary>
-    /// Initializes a new instance of the <see cref="PlannedSwitchover"/> class. <see cref="RunAsync"/> connects to the servers.
+    /// Initializes a new instance of the <see cref="PlannedSwitchover"/> class. <see cref="RunAsync"/> connects to the
+    /// servers.
     /// </summary>
     /// <param name="options">The addresses of the Sentinels, the service name, and the credentials.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="clock">The clock for pauses and time limits; null for the system clock.</param>
     /// <exception cref="ArgumentException">The options have no service name.</exception>
-    public PlannedSwitchover(ConfigurationOptions options, ILogger<PlannedSwitchover> logger, TimeProvider? clock = null)
+    public PlannedSwitchover(
+        ConfigurationOptions options,
+        ILogger<PlannedSwitchover> logger,
+        TimeProvider? clock = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(logger);
+
         if (string.IsNullOrEmpty(options.ServiceName))
         {
-            throw new ArgumentException("A switchover needs Sentinels, but the connection string has no serviceName.", nameof(options));
+            throw new ArgumentException(
+                "A switchover needs Sentinels, but the connection string has no serviceName.",
+                nameof(options));
         }
+
         _options = options.Clone();
         RedisConnectionDefaults.Apply(_options);
         _options.ServiceName = null;
@@ -59,17 +70,19 @@ public sealed class PlannedSwitchover
     /// <summary>Promotes a replica.</summary>
     /// <param name="options">The options; null for the defaults.</param>
     /// <param name="cancellationToken">
-    /// The token to monitor for cancellation requests. It has no effect once a Sentinel has been asked to promote a replica.
+    /// The token to monitor for cancellation requests. It has no effect once a Sentinel has been asked to promote a
+    /// replica.
     /// </param>
     /// <returns>The old primary, the new primary, and the time for which writes were paused.</returns>
     /// <exception cref="SwitchoverException">
-    /// The switchover failed, or it may have lost writes. <see cref="SwitchoverException.Promoted"/> is true if a replica is known to have
-    /// been promoted.
+    /// The switchover failed, or it may have lost writes. <see cref="SwitchoverException.Promoted"/> is true if a
+    /// replica is known to have been promoted.
     /// </exception>
     /// <exception cref="OperationCanceledException">
     /// The switchover was cancelled before the promotion. Writes continue on the old primary.
     /// </exception>
-    public async Task<PlannedSwitchoverResult> RunAsync(PlannedSwitchoverOptions? options = null,
+    public async Task<PlannedSwitchoverResult> RunAsync(
+        PlannedSwitchoverOptions? options = null,
         CancellationToken cancellationToken = default)
     {
         options ??= new PlannedSwitchoverOptions();
@@ -87,28 +100,49 @@ public sealed class PlannedSwitchover
             var replicas = await FindReplicasAsync(primary, links, cancellationToken).ConfigureAwait(false);
             var canary = await primary.OpenAsync(cancellationToken).ConfigureAwait(false);
             await using var canaryScope = canary.ConfigureAwait(false);
-            var (to, paused) = await SwitchAsync(sentinel, primary, canary, replicas, options, activity, cancellationToken)
+            var (to, paused) = await SwitchAsync(
+                sentinel,
+                primary,
+                canary,
+                replicas,
+                options,
+                activity,
+                cancellationToken)
                 .ConfigureAwait(false);
+
             // Saving the new role waits for the disk, so do it after writes have resumed.
-            await TryAsync(primary, LogLevel.Information, "If the server restarts before Sentinel notices its role, it starts as a primary.",
-                "CONFIG", "REWRITE").ConfigureAwait(false);
+            await TryAsync(
+                primary,
+                LogLevel.Information,
+                "If the server restarts before Sentinel notices its role, it starts as a primary.",
+                "CONFIG",
+                "REWRITE").ConfigureAwait(false);
             activity?.SetTag("redis.failover.to", EndPointCollection.ToString(to.Node));
             if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_replyTimeout).ConfigureAwait(false))
             {
                 throw new SwitchoverException(
-                    $"{NameOf(to.Node)} was promoted, but the old primary {NameOf(from)} may have accepted writes before it became a replica. "
-                    + "Those writes may be lost.", promoted: true);
+                    $"{NameOf(to.Node)} was promoted, but the old primary {NameOf(from)} may have accepted writes "
+                    + "before it became a replica. "
+                    + "Those writes may be lost.",
+                    promoted: true);
             }
+
             await WaitForAgreementAsync(sentinels, majority, to, options, start).ConfigureAwait(false);
             var result = new PlannedSwitchoverResult(from, to.Node, paused, _clock.GetElapsedTime(start));
-            _logger.LogInformation("{To} has replaced {From} as the primary. Writes were paused for {Paused:0} ms.",
-                EndPointCollection.ToString(result.To), EndPointCollection.ToString(result.From), result.Paused.TotalMilliseconds);
+            _logger.LogInformation(
+                "{To} has replaced {From} as the primary. Writes were paused for {Paused:0} ms.",
+                EndPointCollection.ToString(result.To),
+                EndPointCollection.ToString(result.From),
+                result.Paused.TotalMilliseconds);
             return result;
         }
         catch (Exception e) when (e.IsRedisError())
         {
             activity.Fail(e);
-            throw new SwitchoverException($"A Redis node failed during the switchover: {e.Message}", promoted: false, e);
+            throw new SwitchoverException(
+                $"A Redis node failed during the switchover: {e.Message}",
+                promoted: false,
+                e);
         }
         catch (SwitchoverException e)
         {
@@ -130,7 +164,8 @@ public sealed class PlannedSwitchover
         var unvisited = _options.EndPoints.ToList();
         while (unvisited.Count > 0)
         {
-            var opened = unvisited.ConvertAll(node => new SentinelMonitor(_options, node, _service, _clock, onMessage: null));
+            var opened = unvisited.ConvertAll(
+                node => new SentinelMonitor(_options, node, _service, _clock, onMessage: null));
             sentinels.AddRange(opened);
             await Task.WhenAll(opened.Select(sentinel => sentinel.RefreshAsync())).ConfigureAwait(false);
 
@@ -140,10 +175,13 @@ public sealed class PlannedSwitchover
             roster.Refresh([.. answers], TimeSpan.Zero);
             unvisited = [.. roster.Unreachable.Except(sentinels.Select(sentinel => sentinel.Node))];
         }
+
         return roster.Majority;
     }
 
-    private static (EndPoint Primary, SentinelMonitor Sentinel) FindPrimary(List<SentinelMonitor> sentinels, int majority)
+    private static (EndPoint Primary, SentinelMonitor Sentinel) FindPrimary(
+        List<SentinelMonitor> sentinels,
+        int majority)
     {
         var answered = sentinels
             .Where(sentinel => sentinel.View is not null)
@@ -178,25 +216,32 @@ public sealed class PlannedSwitchover
                 + "Try again when it reports only 'master'.");
         }
 
-        // The other Sentinels ignore a promotion by a Sentinel with an older epoch. A Sentinel in TILT mode would delay the promotion by
-        // half a minute.
-        var leader = answered.Find(sentinel => sentinel.View!.Epoch == newest.View.Epoch && sentinel.View.Obstacle is null)
-            ?? throw new SwitchoverException("No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
+        // The other Sentinels ignore a promotion by a Sentinel with an older epoch. A Sentinel in TILT mode would delay
+        // the promotion by half a minute.
+        var leader = answered.Find(
+            sentinel => sentinel.View!.Epoch == newest.View.Epoch && sentinel.View.Obstacle is null)
+            ?? throw new SwitchoverException(
+                "No Sentinel can start a failover. Each one lacks a quorum or is in TILT mode.");
         return (primary, leader);
     }
 
-    private async Task<List<NodeLink>> FindReplicasAsync(NodeLink primary, List<NodeLink> links, CancellationToken cancellationToken)
+    private async Task<List<NodeLink>> FindReplicasAsync(
+        NodeLink primary,
+        List<NodeLink> links,
+        CancellationToken cancellationToken)
     {
         var role = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
         if (!role.IsPrimary)
         {
             throw new SwitchoverException($"{NameOf(primary.Node)} is no longer the primary. Try again.");
         }
+
         var replicas = role.Replicas.Select(node => LinkTo(node, links)).ToList();
         if (replicas.Count == 0)
         {
             throw new SwitchoverException($"{NameOf(primary.Node)} has no replica that could replace it.");
         }
+
         foreach (var replica in replicas)
         {
             var replicaRole = await NodeRole.ReadAsync(replica, cancellationToken).ConfigureAwait(false);
@@ -208,12 +253,13 @@ public sealed class PlannedSwitchover
                 throw new SwitchoverException($"Replica {NameOf(replica.Node)} is not ready: {reason}.");
             }
         }
+
         return replicas;
     }
 
     /// <summary>
-    /// Writes the switchover key. The key announces the switchover to clients, and the new primary receives it through replication. The
-    /// key is also a lock. Without it, a second switchover could end the write pause of the first.
+    /// Writes the switchover key. The key announces the switchover to clients, and the new primary receives it through
+    /// replication. The key is also a lock. Without it, a second switchover could end the write pause of the first.
     /// </summary>
     private static async Task AnnounceAsync(NodeLink primary, string announcement, long expiry)
     {
@@ -235,8 +281,9 @@ public sealed class PlannedSwitchover
     }
 
     /// <summary>
-    /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that writes stayed paused
-    /// until the old primary had become a replica. Otherwise, the pause expired, someone ended it, or the server failed.
+    /// Reads the reply to the canary: a write that was sent when the pause began. A <c>READONLY</c> error proves that
+    /// writes stayed paused until the old primary had become a replica. Otherwise, the pause expired, someone ended it,
+    /// or the server failed.
     /// </summary>
     private static async Task<bool> WasRejectedByReplicaAsync(RespStream canary, TimeSpan bound)
     {
@@ -253,11 +300,18 @@ public sealed class PlannedSwitchover
     }
 
     private async Task<(NodeLink To, TimeSpan Paused)> SwitchAsync(
-        SentinelMonitor sentinel, NodeLink primary, RespStream canary, List<NodeLink> replicas, PlannedSwitchoverOptions options,
-        Activity? activity, CancellationToken cancellationToken)
+        SentinelMonitor sentinel,
+        NodeLink primary,
+        RespStream canary,
+        List<NodeLink> replicas,
+        PlannedSwitchoverOptions options,
+        Activity? activity,
+        CancellationToken cancellationToken)
     {
         var maxPause = (long)options.MaxPause.TotalMilliseconds;
-        // The address alone is not sufficient, because a server can become the primary again before the key of its last switchover expires.
+
+        // The address alone is not sufficient, because a server can become the primary again before the key of its last
+        // switchover expires.
         var announcement = FormattableString.Invariant($"{NameOf(primary.Node)} {sentinel.View!.Epoch}");
         await AnnounceAsync(primary, announcement, expiry: (2 * maxPause) + 10_000).ConfigureAwait(false);
 
@@ -265,12 +319,16 @@ public sealed class PlannedSwitchover
         NodeLink? promoted = null;
         try
         {
-            // The pause ends automatically, even if this process fails. The promotion must happen before that. Otherwise, the old primary
-            // would accept writes and lose them.
-            await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", maxPause, "WRITE").ConfigureAwait(false);
+            // The pause ends automatically, even if this process fails. The promotion must happen before that.
+            // Otherwise, the old primary would accept writes and lose them.
+            await primary.ExecuteAsync(CancellationToken.None, "CLIENT", "PAUSE", maxPause, "WRITE")
+                .ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("paused"));
+
             // The canary changes nothing, even if the server accepts it.
-            await canary.WriteAsync(cancellationToken, ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
+            await canary.WriteAsync(
+                cancellationToken,
+                ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
                 .ConfigureAwait(false);
             await WaitForCatchUpAsync(primary, replicas, pausedAt, options, cancellationToken).ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("caught up"));
@@ -281,8 +339,9 @@ public sealed class PlannedSwitchover
             await RequestFailoverAsync(sentinel).ConfigureAwait(false);
             promoted = await WaitForPromotionAsync(sentinel, replicas, pausedAt, options).ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("promoted"));
-            // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then refuses the paused
-            // writes, and the clients send them to the new one.
+
+            // Demote the old primary now, because Sentinel would do so only ten seconds later. The old primary then
+            // refuses the paused writes, and the clients send them to the new one.
             var (host, port) = NodeAddress.HostAndPort(promoted.Node);
             await TryAsync(primary, LogLevel.Warning, "Sentinel will demote the server later.", "REPLICAOF", host, port)
                 .ConfigureAwait(false);
@@ -295,10 +354,12 @@ public sealed class PlannedSwitchover
         }
         finally
         {
-            await TryAsync(primary, LogLevel.Warning, "Writes resume when the pause expires.", "CLIENT", "UNPAUSE").ConfigureAwait(false);
+            await TryAsync(primary, LogLevel.Warning, "Writes resume when the pause expires.", "CLIENT", "UNPAUSE")
+                .ConfigureAwait(false);
             if (promoted is null)
             {
-                await TryAsync(primary, LogLevel.Debug, "The key will expire.", "DEL", PrimaryFollower.SwitchoverKey).ConfigureAwait(false);
+                await TryAsync(primary, LogLevel.Debug, "The key will expire.", "DEL", PrimaryFollower.SwitchoverKey)
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -329,7 +390,8 @@ public sealed class PlannedSwitchover
 
     private void ThrowIfTooLate(long pausedAt, PlannedSwitchoverOptions options, string reason)
     {
-        // The promotion needs the second half of the pause. If it came later, the old primary would accept writes and then lose them.
+        // The promotion needs the second half of the pause. If it came later, the old primary would accept writes and
+        // then lose them.
         var elapsed = _clock.GetElapsedTime(pausedAt);
         if (elapsed > options.MaxPause / 2)
         {
@@ -343,17 +405,22 @@ public sealed class PlannedSwitchover
     {
         try
         {
-            await sentinel.Link.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", _service).ConfigureAwait(false);
+            await sentinel.Link.ExecuteAsync(CancellationToken.None, "SENTINEL", "FAILOVER", _service)
+                .ConfigureAwait(false);
         }
         catch (RedisServerException e)
         {
             throw new SwitchoverException(
-                $"Sentinel {NameOf(sentinel.Node)} refused to promote a replica: {e.Message}", promoted: false, e);
+                $"Sentinel {NameOf(sentinel.Node)} refused to promote a replica: {e.Message}",
+                promoted: false,
+                e);
         }
         catch (Exception e) when (e is IOException or TimeoutException)
         {
-            _logger.LogWarning("Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
-                NameOf(sentinel.Node), e.Message);
+            _logger.LogWarning(
+                "Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
+                NameOf(sentinel.Node),
+                e.Message);
         }
     }
 
@@ -375,8 +442,10 @@ public sealed class PlannedSwitchover
             if (_clock.GetElapsedTime(pausedAt) > options.MaxPause * 0.9)
             {
                 throw new SwitchoverException(
-                    $"Sentinel {NameOf(sentinel.Node)} has not promoted a replica within {options.MaxPause.TotalMilliseconds:0} ms, "
-                    + "but may still do so. In that case, the writes that the old primary accepts from now on will be lost. "
+                    $"Sentinel {NameOf(sentinel.Node)} has not promoted a replica within "
+                    + $"{options.MaxPause.TotalMilliseconds:0} ms, "
+                    + "but may still do so. In that case, "
+                    + "the writes that the old primary accepts from now on will be lost. "
                     + "Check which node is the primary before you try again.");
             }
 
@@ -401,6 +470,7 @@ public sealed class PlannedSwitchover
                 // A replica closes all connections when it is promoted. The next call checks it again.
             }
         }
+
         return null;
     }
 
@@ -413,29 +483,43 @@ public sealed class PlannedSwitchover
         }
         catch (Exception e) when (e.IsRedisError())
         {
-            _logger.Log(level, "{Command} failed on {Server}: {Reason} {Consequence}", command[0], server.Name, e.Message, consequence);
+            _logger.Log(
+                level,
+                "{Command} failed on {Server}: {Reason} {Consequence}",
+                command[0],
+                server.Name,
+                e.Message,
+                consequence);
         }
     }
 
     /// <summary>Waits until all Sentinels that answer report the new primary and the end of the failover.</summary>
-    private async Task WaitForAgreementAsync(List<SentinelMonitor> sentinels, int majority, NodeLink promoted,
-        PlannedSwitchoverOptions options, long start)
+    private async Task WaitForAgreementAsync(
+        List<SentinelMonitor> sentinels,
+        int majority,
+        NodeLink promoted,
+        PlannedSwitchoverOptions options,
+        long start)
     {
         while (true)
         {
-            var answers = await Task.WhenAll(sentinels.Select(sentinel => sentinel.RefreshAsync())).ConfigureAwait(false);
+            var answers = await Task.WhenAll(sentinels.Select(sentinel => sentinel.RefreshAsync()))
+                .ConfigureAwait(false);
             var views = answers.OfType<SentinelView>().ToList();
             var hasMajority = views.DistinctBy(view => view.Id).Count() >= majority;
             if (hasMajority && views.TrueForAll(view => view.Primary.Equals(promoted.Node) && view.Flags == "master"))
             {
                 return;
             }
+
             if (_clock.GetElapsedTime(start) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
             {
                 throw new SwitchoverException(
                     $"{NameOf(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
-                    + $"{_clock.GetElapsedTime(start).TotalSeconds:0} s.", promoted: true);
+                    + $"{_clock.GetElapsedTime(start).TotalSeconds:0} s.",
+                    promoted: true);
             }
+
             await Task.Delay(10 * s_pollInterval, _clock).ConfigureAwait(false);
         }
     }

@@ -1,7 +1,8 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The exception that is thrown when a planned switchover fails. <see cref="Promoted"/> indicates whether there is a new primary anyway.
+/// The exception that is thrown when a planned switchover fails. <see cref="Promoted"/> indicates whether there is a
+/// new primary anyway.
 /// </summary>
 public sealed class SwitchoverException : Exception
 {
@@ -14,8 +15,8 @@ public sealed class SwitchoverException : Exception
         => Promoted = promoted;
 
     /// <summary>
-    /// Gets a value indicating whether a replica was promoted before the failure. If not, writes continue on the old primary, unless the
-    /// message asks you to check which node is the primary.
+    /// Gets a value indicating whether a replica was promoted before the failure. If not, writes continue on the old
+    /// primary, unless the message asks you to check which node is the primary.
     /// </summary>
     public bool Promoted { get; }
 }

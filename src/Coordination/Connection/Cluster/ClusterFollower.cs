@@ -5,17 +5,21 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
 
-/// <summary>Tracks the shards of a Redis Cluster, including the primary and the slots of each shard. Safe for concurrent use.</summary>
+/// <summary>
+/// Tracks the shards of a Redis Cluster, including the primary and the slots of each shard. Safe for concurrent use.
+/// </summary>
 /// <remarks>
-/// The follower polls every node with <c>CLUSTER NODES</c> on its own connection, and applies each report as soon as it arrives. Normally,
-/// it polls four times a second. After a node fails or redirects a command, it polls forty times a second for a few seconds.
+/// The follower polls every node with <c>CLUSTER NODES</c> on its own connection, and applies each report as soon as it
+/// arrives. Normally, it polls four times a second. After a node fails or redirects a command, it polls forty times a
+/// second for a few seconds.
 /// <para>
-/// <c>CLUSTER SHARDS</c> and <c>CLUSTER SLOTS</c> lack the configuration epoch. If two nodes claim a slot, only the epoch shows which one
-/// serves it; see <see cref="SlotClaims"/>.
+/// <c>CLUSTER SHARDS</c> and <c>CLUSTER SLOTS</c> lack the configuration epoch. If two nodes claim a slot, only the
+/// epoch shows which one serves it; see <see cref="SlotClaims"/>.
 /// </para>
 /// <para>
-/// A replica that takes over the slots of its primary becomes the new primary of the same shard. <see cref="ConnectionMigration"/> then
-/// moves the connections to it. Any other node that receives its first slots becomes a new shard.
+/// A replica that takes over the slots of its primary becomes the new primary of the same shard.
+/// <see cref="ConnectionMigration"/> then moves the connections to it. Any other node that receives its first slots
+/// becomes a new shard.
 /// </para>
 /// </remarks>
 internal sealed class ClusterFollower : IAsyncDisposable
@@ -23,9 +27,12 @@ internal sealed class ClusterFollower : IAsyncDisposable
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan s_fastPollInterval = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan s_fastPollPeriod = TimeSpan.FromSeconds(5);
+
     // Many commands can fail at the same time, and each failure requests a refresh of all nodes.
     private static readonly TimeSpan s_minRefreshInterval = TimeSpan.FromMilliseconds(10);
-    // The time to wait for more reports. The first one may come from a node that was cut off from the others and has outdated data.
+
+    // The time to wait for more reports. The first one may come from a node that was cut off from the others and has
+    // outdated data.
     private static readonly TimeSpan s_firstReportsTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_staleTimeout = TimeSpan.FromSeconds(10);
 
@@ -38,10 +45,12 @@ internal sealed class ClusterFollower : IAsyncDisposable
     private readonly Dictionary<EndPoint, ClusterNodeMonitor> _monitors = [];
     private readonly Dictionary<EndPoint, long> _lastListedAt = [];
     private readonly Dictionary<string, EndPoint> _addresses = new(StringComparer.Ordinal);
+
     // Maps the ID of each replica to its primary, and to whether the replica is considered down.
     private readonly Dictionary<string, (string PrimaryId, bool IsFailed)> _following = new(StringComparer.Ordinal);
     private readonly HashSet<string> _reporters = new(StringComparer.Ordinal);
     private readonly SlotClaims _claims;
+
     // Maps the ID of each primary and replica to its shard.
     private readonly Dictionary<string, ClusterShard> _shardOfNode = new(StringComparer.Ordinal);
     private readonly List<ClusterShard> _allShards = [];
@@ -60,7 +69,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
     /// <param name="options">The addresses of some nodes, and the credentials.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="forcesFailover">true to use <see cref="ForcedFailover"/>.</param>
-    public ClusterFollower(ConfigurationOptions options, ILogger<ClusterFollower> logger, bool forcesFailover, TimeProvider clock)
+    public ClusterFollower(
+        ConfigurationOptions options,
+        ILogger<ClusterFollower> logger,
+        bool forcesFailover,
+        TimeProvider clock)
     {
         Clock = clock;
         Replicas = new ClusterReplicas(clock);
@@ -108,8 +121,8 @@ internal sealed class ClusterFollower : IAsyncDisposable
     public TimeProvider Clock { get; }
 
     /// <summary>
-    /// Gets the last error that prevented the follower from reading a node's state; null if there was none or the slots are known. The
-    /// usual cause is a missing permission.
+    /// Gets the last error that prevented the follower from reading a node's state; null if there was none or the slots
+    /// are known. The usual cause is a missing permission.
     /// </summary>
     public string? Refusal => _topologyReady.Task.IsCompleted ? null : _refusal;
 
@@ -152,10 +165,12 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 return;
             }
+
             Volatile.Write(ref _refreshRequestedAt, Clock.GetTimestamp());
             requested = _refreshRequested;
             _refreshRequested = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
+
         requested.TrySetResult();
     }
 
@@ -170,13 +185,16 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 continue;
             }
+
             var first = slot;
             while (slot + 1 < KeySlot.Count && shardOfSlot[slot + 1] == shard)
             {
                 slot++;
             }
+
             ranges.Add(first == slot ? $"{slot}" : $"{first}-{slot}");
         }
+
         return string.Join(',', ranges);
     }
 
@@ -189,6 +207,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
         {
             monitor = _monitors.GetValueOrDefault(node);
         }
+
         try
         {
             if (monitor is null)
@@ -231,9 +250,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
     {
         if (view.Nodes is [{ Slots.Count: 0 }])
         {
-            // The node has left the cluster, or has not joined it yet. Its own reports must not keep it from being forgotten.
+            // The node has left the cluster, or has not joined it yet. Its own reports must not keep it from being
+            // forgotten.
             return;
         }
+
         Replicas.Apply(view);
         List<ClusterNodeMonitor> removed;
         lock (_lock)
@@ -242,6 +263,7 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 return;
             }
+
             _refusal = null;
             _reporters.Add(view.ReporterId);
             _isSlotMapStale |= _claims.Apply(view);
@@ -275,20 +297,29 @@ internal sealed class ClusterFollower : IAsyncDisposable
                     + "The user needs permission for CLUSTER NODES and INFO, see docs/cluster.md.",
                     text);
             }
+
             _refusal = text;
             return;
         }
+
         _unavailableReason = failure.Message;
-        // If the node has answered before, its TLS settings are correct. It is frozen, or it failed during the handshake.
+
+        // If the node has answered before, its TLS settings are correct. It is frozen, or it failed during the
+        // handshake.
         if (failure is TlsMismatchException && !monitor.HasAnswered && monitor.IsNewProblem(failure.Message))
         {
             _logger.LogError("Could not connect to a node of the cluster: {Reason}", failure.Message);
         }
+
         if (wasAnswering)
         {
-            _logger.LogDebug(failure, "The cluster node {Node} does not answer.", EndPointCollection.ToString(monitor.Node));
+            _logger.LogDebug(
+                failure,
+                "The cluster node {Node} does not answer.",
+                EndPointCollection.ToString(monitor.Node));
             Refresh();
         }
+
         if (_forcedFailover is null || !ForcedFailover.IsRefused(failure))
         {
             return;
@@ -310,9 +341,11 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 return;
             }
+
             _isStopped = true;
             monitors = [.. _monitors.Values];
         }
+
         await Task.WhenAll(monitors.Select(monitor => monitor.DisposeAsync().AsTask())).ConfigureAwait(false);
         await Task.WhenAll(_allShards.Select(shard => shard.DisposeAsync().AsTask())).ConfigureAwait(false);
     }
@@ -448,7 +481,8 @@ internal sealed class ClusterFollower : IAsyncDisposable
         }
     }
 
-    private bool IsAlive(EndPoint? node) => node is not null && _monitors.TryGetValue(node, out var monitor) && monitor.IsAlive;
+    private bool IsAlive(EndPoint? node)
+        => node is not null && _monitors.TryGetValue(node, out var monitor) && monitor.IsAlive;
 
     private void AddShard(string primaryId, EndPoint address)
     {
@@ -474,14 +508,14 @@ internal sealed class ClusterFollower : IAsyncDisposable
             return previous;
         }
 
-        // Keep the previous shard until the new one is connected. The previous shard refuses commands for a moved slot, and the
-        // library retries them, so nothing is lost.
+        // Keep the previous shard until the new one is connected. The previous shard refuses commands for a moved slot,
+        // and the library retries them, so nothing is lost.
         return shard.Connected.IsCompleted || previous is null ? shard : previous;
     }
 
     /// <summary>
-    /// Closes the connections to a shard that has lost its last slot, after its commands have had time to finish. If its nodes get slots
-    /// later, they become a new shard.
+    /// Closes the connections to a shard that has lost its last slot, after its commands have had time to finish. If
+    /// its nodes get slots later, they become a new shard.
     /// </summary>
     private async Task CloseIfEmptyAsync(ClusterShard shard)
     {
@@ -492,11 +526,13 @@ internal sealed class ClusterFollower : IAsyncDisposable
             {
                 return;
             }
+
             foreach (var node in _shardOfNode.Where(entry => entry.Value == shard).ToList())
             {
                 _shardOfNode.Remove(node.Key);
             }
         }
+
         await shard.DisposeAsync().ConfigureAwait(false);
         shard.Route.CloseDedicated();
     }

@@ -5,7 +5,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Regularly asks one node for its view of the cluster. Each node has its own connection, so that a frozen node does not delay the others.
+/// Regularly asks one node for its view of the cluster. Each node has its own connection, so that a frozen node does
+/// not delay the others.
 /// </summary>
 internal sealed class ClusterNodeMonitor : IAsyncDisposable
 {
@@ -32,14 +33,17 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
     public EndPoint Node { get; }
 
     /// <summary>Gets a value indicating whether the node answered the last request, less than a second ago.</summary>
-    public bool IsAlive => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alivePeriod;
+    public bool IsAlive
+        => _isAnswering && _cluster.Clock.GetElapsedTime(Volatile.Read(ref _answeredAt)) < s_alivePeriod;
 
     /// <summary>Gets the slots that the node was sending to another node at its last report.</summary>
     public IReadOnlyList<int> MovingSlots { get; private set; } = [];
 
     public bool HasAnswered => Volatile.Read(ref _answeredAt) != 0;
 
-    /// <summary>Returns true if this error differs from the previous one. Callers use this to log each error only once.</summary>
+    /// <summary>
+    /// Returns true if this error differs from the previous one. Callers use this to log each error only once.
+    /// </summary>
     public bool IsNewProblem(string refusal) => Interlocked.Exchange(ref _lastProblem, refusal) != refusal;
 
     public Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
@@ -75,7 +79,9 @@ internal sealed class ClusterNodeMonitor : IAsyncDisposable
                 _isAnswering = false;
                 _cluster.OnNodeFailed(this, e, wasAnswering);
             }
-            await Task.WhenAny(refreshRequested, Task.Delay(_cluster.PollInterval, _cluster.Clock, stopping)).ConfigureAwait(false);
+
+            await Task.WhenAny(refreshRequested, Task.Delay(_cluster.PollInterval, _cluster.Clock, stopping))
+                .ConfigureAwait(false);
         }
     }
 }

@@ -1,14 +1,15 @@
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Counts the replicas that the cluster could promote if a primary failed. All of them must acknowledge a durable write; see <see
-/// cref="PromotableReplicas"/>. Safe for concurrent use.
+/// Counts the replicas that the cluster could promote if a primary failed. All of them must acknowledge a durable
+/// write; see <see cref="PromotableReplicas"/>. Safe for concurrent use.
 /// </summary>
 internal sealed class ClusterReplicas(TimeProvider clock)
 {
     private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(5);
 
     private readonly Lock _lock = new();
+
     // The latest report of each node, by node ID.
     private readonly Dictionary<string, NodeReport> _reports = new(StringComparer.Ordinal);
     private readonly HashSet<string> _everListed = new(StringComparer.Ordinal);
@@ -33,23 +34,27 @@ internal sealed class ClusterReplicas(TimeProvider clock)
             {
                 _version++;
             }
+
             _reports[view.ReporterId] = new(living, clock.GetTimestamp());
         }
     }
 
     /// <summary>
-    /// Returns how many replicas could be promoted. These are the replicas that replicate from the primary and that no recent report
-    /// considers down.
+    /// Returns how many replicas could be promoted. These are the replicas that replicate from the primary and that no
+    /// recent report considers down.
     /// </summary>
     /// <param name="primaryId">The ID of the primary that receives the writes.</param>
-    /// <param name="followers">The replicas that were seen replicating from the primary, by the names that the primary reports.</param>
+    /// <param name="followers">
+    /// The replicas that were seen replicating from the primary, by the names that the primary reports.
+    /// </param>
     public PromotableCount Of(string primaryId, IReadOnlyDictionary<string, long> followers)
     {
         lock (_lock)
         {
             var fresh = _reports.Values.Where(report => clock.GetElapsedTime(report.At) < s_maxReportAge).ToList();
 
-            // If there is no recent report, this process may be cut off from the network. In that case, use the old reports.
+            // If there is no recent report, this process may be cut off from the network. In that case, use the old
+            // reports.
             var reports = fresh.Count > 0 ? fresh : [.. _reports.Values];
             var listed = reports
                 .SelectMany(report => report.Living)
@@ -57,8 +62,8 @@ internal sealed class ClusterReplicas(TimeProvider clock)
                 .Select(replica => replica.Name)
                 .ToHashSet(StringComparer.Ordinal);
 
-            // A name that no node has ever reported belongs to a replica that the primary sees at another address, for example behind a
-            // proxy. Always count such a replica, because no report would show that it is down.
+            // A name that no node has ever reported belongs to a replica that the primary sees at another address, for
+            // example behind a proxy. Always count such a replica, because no report would show that it is down.
             var count = followers.Keys.Count(name => listed.Contains(name) || !_everListed.Contains(name));
             return new PromotableCount(count, listed.IsSubsetOf(followers.Keys), FirstExpiryOf(fresh), 0, _version);
         }

@@ -8,19 +8,21 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// A shard of a cluster: a primary with its replicas, and a connection that always leads to the current primary. A failover changes the
-/// shard's primary, but not the shard itself. Safe for concurrent use.
+/// A shard of a cluster: a primary with its replicas, and a connection that always leads to the current primary. A
+/// failover changes the shard's primary, but not the shard itself. Safe for concurrent use.
 /// </summary>
 internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
 {
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(20);
 
-    // Without INFO and CLUSTER, the client cannot detect the cluster. Otherwise, it would follow MOVED replies and connect to other nodes
-    // without the tunnel. Disabling SELECT stops the client from sending it before each command that uses ExecuteAsync.
+    // Without INFO and CLUSTER, the client cannot detect the cluster. Otherwise, it would follow MOVED replies and
+    // connect to other nodes without the tunnel. Disabling SELECT stops the client from sending it before each command
+    // that uses ExecuteAsync.
     private static readonly CommandMap s_commands = CommandMap.Create(["CLUSTER", "INFO", "SELECT"], available: false);
 
     private readonly ClusterFollower _cluster;
     private readonly ILogger _logger;
+
     // Maps addresses to node IDs. Connections may still lead to a former primary, so its address is kept.
     private readonly ConcurrentDictionary<EndPoint, string> _ids = new();
     private volatile string _primaryId;
@@ -33,7 +35,12 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <param name="options">The connection options. Their endpoints are replaced.</param>
     /// <param name="logger">The logger.</param>
     public ClusterShard(
-        ClusterFollower cluster, int index, string primaryId, EndPoint primary, ConfigurationOptions options, ILogger logger)
+        ClusterFollower cluster,
+        int index,
+        string primaryId,
+        EndPoint primary,
+        ConfigurationOptions options,
+        ILogger logger)
     {
         _cluster = cluster;
         _logger = logger;
@@ -48,6 +55,7 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         new PrimaryTunnel(this, options.Tunnel).ApplyTo(Options, name);
         Options.CommandMap = s_commands;
         Options.ConfigurationChannel = "";
+
         // Without INFO, the client cannot read the server version, and would assume 3.0.
         Options.DefaultVersion = new Version(7, 0);
         Connected = Background.Run(ConnectAsync);
@@ -56,7 +64,9 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <summary>Gets the zero-based index of the shard, in the order of discovery.</summary>
     public int Index { get; }
 
-    /// <summary>Gets a task that completes when the shared connection can be used, even if no node answers yet.</summary>
+    /// <summary>
+    /// Gets a task that completes when the shared connection can be used, even if no node answers yet.
+    /// </summary>
     public Task Connected { get; }
 
     public ConfigurationOptions Options { get; }
@@ -77,7 +87,8 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
         $"Shard {Index + 1} of the cluster is not connected yet.");
 
     /// <inheritdoc/>
-    public Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken) => Task.FromResult(Route.Primary!);
+    public Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
+        => Task.FromResult(Route.Primary!);
 
     /// <inheritdoc/>
     public PromotableCount PromotableReplicasOf(EndPoint primary, IReadOnlyDictionary<string, long> followers)
@@ -90,7 +101,8 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     public void Refresh() => _cluster.Refresh();
 
     /// <summary>
-    /// Returns a section of <c>INFO</c> from the primary, and the primary's address. The shared connection cannot send <c>INFO</c>.
+    /// Returns a section of <c>INFO</c> from the primary, and the primary's address. The shared connection cannot send
+    /// <c>INFO</c>.
     /// </summary>
     /// <exception cref="RedisUnavailableException">The primary did not answer.</exception>
     public async Task<(EndPoint? At, string Info)> InfoAsync(string section, CancellationToken cancellationToken)
@@ -101,13 +113,13 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the current primary if it has all writes that a former primary had when it was demoted. Returns null if writes are missing,
-    /// or if this cannot be determined in time.
+    /// Returns the current primary if it has all writes that a former primary had when it was demoted. Returns null if
+    /// writes are missing, or if this cannot be determined in time.
     /// </summary>
     /// <remarks>
-    /// Both nodes store the ID of their shared replication history and the offset at which they left it (<c>master_replid2</c> and
-    /// <c>second_repl_offset</c>). If the former primary has more writes than the new one, it must copy all data again, and its stored ID
-    /// changes.
+    /// Both nodes store the ID of their shared replication history and the offset at which they left it
+    /// (<c>master_replid2</c> and <c>second_repl_offset</c>). If the former primary has more writes than the new one,
+    /// it must copy all data again, and its stored ID changes.
     /// </remarks>
     /// <param name="former">The address of the former primary.</param>
     /// <param name="bound">The maximum time to wait until the former primary replicates from the new one.</param>
@@ -135,8 +147,10 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
                     // The node may answer the next request.
                 }
             }
+
             await Task.WhenAny(changed, Task.Delay(s_pollInterval, Route.Clock)).ConfigureAwait(false);
         }
+
         return null;
     }
 
@@ -147,7 +161,8 @@ internal sealed class ClusterShard : IPrimarySource, IAsyncDisposable
     /// <param name="primaryId">The ID of the primary.</param>
     /// <param name="primary">The address of the primary.</param>
     /// <param name="isFormerAlive">
-    /// true if the former primary was demoted and is still running. It then answers the commands that it has already received.
+    /// true if the former primary was demoted and is still running. It then answers the commands that it has already
+    /// received.
     /// </param>
     public void Follow(string primaryId, EndPoint primary, bool isFormerAlive)
     {

@@ -10,25 +10,28 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Promotes a replica as soon as the primary's process has ended (<c>CLUSTER FAILOVER FORCE</c>). The cluster itself would wait for the
-/// node timeout. This feature is optional, because a primary that is in fact still running would lose the writes that no replica has.
+/// Promotes a replica as soon as the primary's process has ended (<c>CLUSTER FAILOVER FORCE</c>). The cluster itself
+/// would wait for the node timeout. This feature is optional, because a primary that is in fact still running would
+/// lose the writes that no replica has.
 /// </summary>
 /// <remarks>
-/// The process counts as ended if the primary's port refuses connections and all replicas lost their connection to the primary within the
-/// last two seconds. A frozen node does not refuse connections. Neither does a node behind a firewall that drops packets. In both cases,
-/// the cluster handles the failover itself.
+/// The process counts as ended if the primary's port refuses connections and all replicas lost their connection to the
+/// primary within the last two seconds. A frozen node does not refuse connections. Neither does a node behind a
+/// firewall that drops packets. In both cases, the cluster handles the failover itself.
 /// <para>
-/// The other primaries still vote on the promotion, so it never succeeds without a majority. Several processes can request it at the same
-/// time. See https://redis.io/docs/latest/commands/cluster-failover/.
+/// The other primaries still vote on the promotion, so it never succeeds without a majority. Several processes can
+/// request it at the same time. See https://redis.io/docs/latest/commands/cluster-failover/.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
 internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
 {
-    // The time limit for checking the replicas. It is short, because they notice immediately when the primary's process ends.
+    // The time limit for checking the replicas. It is short, because they notice immediately when the primary's process
+    // ends.
     private static readonly TimeSpan s_checkTimeout = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromSeconds(10);
+
     // If a replica lost its primary earlier than this, the cause was a different problem.
     private const int MaxLinkDownSeconds = 2;
     private static readonly TimeSpan s_defaultNodeTimeout = TimeSpan.FromSeconds(15);
@@ -40,7 +43,9 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
         => failure is SocketException { SocketErrorCode: SocketError.ConnectionRefused }
             || (failure.InnerException is { } inner && IsRefused(inner));
 
-    /// <summary>Called when the port of a shard's primary refuses connections. Checks the replicas in the background.</summary>
+    /// <summary>
+    /// Called when the port of a shard's primary refuses connections. Checks the replicas in the background.
+    /// </summary>
     public void Begin(ClusterShard shard, EndPoint primary)
     {
         if (TryBegin(shard))
@@ -67,7 +72,10 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
         return cluster.Clock.GetElapsedTime(begunAt, now) > s_retryInterval && _begunAt.TryUpdate(shard, now, begunAt);
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "If this fails, the cluster itself fails over after its node timeout.")]
+    [SuppressMessage(
+        "Design",
+        "CA1031",
+        Justification = "If this fails, the cluster itself fails over after its node timeout.")]
     private async Task RunAsync(ClusterShard shard, EndPoint primary)
     {
         var name = EndPointCollection.ToString(primary);
@@ -77,15 +85,21 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
             if (replica is null)
             {
                 logger.LogInformation(
-                    "{Primary} refuses connections, but may still be running. The cluster itself decides whether to fail over.", name);
+                    "{Primary} refuses connections, but may still be running. "
+                    + "The cluster itself decides whether to fail over.",
+                    name);
                 return;
             }
+
             if (await WasElectedRecentlyAsync(shard, replica).ConfigureAwait(false))
             {
-                logger.LogInformation("{Replica} won an election recently, so the cluster itself handles the loss of {Primary}.",
-                    EndPointCollection.ToString(replica.Node), name);
+                logger.LogInformation(
+                    "{Replica} won an election recently, so the cluster itself handles the loss of {Primary}.",
+                    EndPointCollection.ToString(replica.Node),
+                    name);
                 return;
             }
+
             await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "FAILOVER", "FORCE").ConfigureAwait(false);
             logger.LogWarning(
                 "The process of {Primary} has ended: its port refuses connections, and its replicas are disconnected. "
@@ -97,11 +111,16 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
         catch (Exception e)
         {
             logger.LogWarning(
-                e, "Could not force a failover after the loss of {Primary}. The cluster itself fails over after its node timeout.", name);
+                e,
+                "Could not force a failover after the loss of {Primary}. "
+                + "The cluster itself fails over after its node timeout.",
+                name);
         }
     }
 
-    /// <summary>Returns the replica with the most data if all replicas have just lost their primary; otherwise, null.</summary>
+    /// <summary>
+    /// Returns the replica with the most data if all replicas have just lost their primary; otherwise, null.
+    /// </summary>
     private async Task<ClusterNodeMonitor?> FindReplicaAsync(ClusterShard shard, EndPoint primary)
     {
         var start = cluster.Clock.GetTimestamp();
@@ -112,12 +131,14 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
             {
                 return null;
             }
+
             ClusterNodeMonitor? best = null;
             var bestOffset = -1L;
             var allLostPrimary = true;
             foreach (var replica in replicas)
             {
-                var info = await replica.ExecuteAsync(CancellationToken.None, "INFO", "replication").ConfigureAwait(false);
+                var info = await replica.ExecuteAsync(CancellationToken.None, "INFO", "replication")
+                    .ConfigureAwait(false);
                 var fields = NodeFields.OfInfo((string)info!);
                 allLostPrimary &= HasJustLostPrimary(fields);
                 if (!allLostPrimary)
@@ -140,20 +161,25 @@ internal sealed class ForcedFailover(ClusterFollower cluster, ILogger logger)
 
             await Task.Delay(s_pollInterval, cluster.Clock).ConfigureAwait(false);
         }
+
         return null;
     }
 
     /// <summary>
-    /// Returns true if the replica may still have votes from its last election. Redis 7.0 would count them again, and the promotion would
-    /// fail; see <c>ClusterSwitchover</c>.
+    /// Returns true if the replica may still have votes from its last election. Redis 7.0 would count them again, and
+    /// the promotion would fail; see <c>ClusterSwitchover</c>.
     /// </summary>
     private async Task<bool> WasElectedRecentlyAsync(ClusterShard shard, ClusterNodeMonitor replica)
     {
-        var info = (string)(await replica.ExecuteAsync(CancellationToken.None, "CLUSTER", "INFO").ConfigureAwait(false))!;
+        var info = (string)(await replica.ExecuteAsync(
+            CancellationToken.None,
+            "CLUSTER",
+            "INFO").ConfigureAwait(false))!;
         if (!info.Contains("cluster_stats_messages_auth-req_sent:", StringComparison.Ordinal))
         {
             return false;
         }
+
         var nodeTimeout = await ReadNodeTimeoutAsync(replica).ConfigureAwait(false);
         return cluster.Clock.GetElapsedTime(shard.Route.ChangedAt) < 4 * nodeTimeout;
     }

@@ -1,13 +1,14 @@
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Determines which node serves each slot, based on the reports from all nodes. If two nodes claim a slot, the one with the higher
-/// configuration epoch serves it. Not safe for concurrent use.
+/// Determines which node serves each slot, based on the reports from all nodes. If two nodes claim a slot, the one with
+/// the higher configuration epoch serves it. Not safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// The epoch matters because a primary that resumes after a pause still claims its slots, even if a replica has replaced it. A node with a
-/// lower epoch gets a slot only when the node with the higher epoch stops claiming it. The same applies when no report has mentioned the
-/// node with the higher epoch for ten seconds, for example because the whole cluster was recreated.
+/// The epoch matters because a primary that resumes after a pause still claims its slots, even if a replica has
+/// replaced it. A node with a lower epoch gets a slot only when the node with the higher epoch stops claiming it. The
+/// same applies when no report has mentioned the node with the higher epoch for ten seconds, for example because the
+/// whole cluster was recreated.
 /// </remarks>
 internal sealed class SlotClaims
 {
@@ -37,6 +38,7 @@ internal sealed class SlotClaims
         {
             _lastListedAt[node.Id] = now;
         }
+
         var changed = false;
         foreach (var primary in view.Nodes.Where(node => node.IsPrimary))
         {
@@ -69,7 +71,8 @@ internal sealed class SlotClaims
     }
 
     /// <summary>
-    /// Releases the slots that the reporting node no longer claims. The node remains their owner until another node claims them.
+    /// Releases the slots that the reporting node no longer claims. The node remains their owner until another node
+    /// claims them.
     /// </summary>
     private void ReleaseUnclaimedSlots(ClusterNodeState self)
     {
@@ -103,6 +106,7 @@ internal sealed class SlotClaims
             {
                 continue;
             }
+
             _lastListedAt.Remove(id);
             Release(id, start: 0, end: KeySlot.Count);
         }

@@ -5,21 +5,31 @@ namespace AspireRedis.Coordination;
 /// <summary>Specifies what happened to the write of a call that has failed.</summary>
 public enum WriteOutcome
 {
-    /// <summary>The write was applied either completely or not at all. A retry is safe only if the write can happen twice.</summary>
+    /// <summary>
+    /// The write was applied either completely or not at all. A retry is safe only if the write can happen twice.
+    /// </summary>
     Unknown = 0,
 
     /// <summary>The write was not applied, so a retry is safe.</summary>
     NotApplied,
 
-    /// <summary>The primary has applied the write, but a failover can lose it. A retry is safe only if it can happen twice.</summary>
+    /// <summary>
+    /// The primary has applied the write, but a failover can lose it. A retry is safe only if it can happen twice.
+    /// </summary>
     NotDurable,
 }
 
-/// <summary>The base class of the exceptions that report whether a write was applied, and whether a retry can help.</summary>
+/// <summary>
+/// The base class of the exceptions that report whether a write was applied, and whether a retry can help.
+/// </summary>
 /// <remarks>docs/errors.md lists them all. To recognize an outage, call <see cref="RedisFailure.IsOutage"/>.</remarks>
 public abstract class CoordinationException : RedisException
 {
-    private protected CoordinationException(WriteOutcome outcome, FailureCause cause, string message, Exception? innerException = null)
+    private protected CoordinationException(
+        WriteOutcome outcome,
+        FailureCause cause,
+        string message,
+        Exception? innerException = null)
         : base(message, innerException)
     {
         Outcome = outcome;
@@ -30,7 +40,8 @@ public abstract class CoordinationException : RedisException
     public WriteOutcome Outcome { get; }
 
     /// <summary>
-    /// Gets a value indicating whether the same call can succeed later. Check <see cref="Outcome"/> to find out whether a retry is safe.
+    /// Gets a value indicating whether the same call can succeed later. Check <see cref="Outcome"/> to find out whether
+    /// a retry is safe.
     /// </summary>
     public bool IsTransient => Cause != FailureCause.Caller;
 

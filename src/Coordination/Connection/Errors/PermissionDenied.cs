@@ -3,7 +3,9 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
 
-/// <summary>Explains which permission a Redis user lacks. When Redis refuses a script, its own error does not name the command.</summary>
+/// <summary>
+/// Explains which permission a Redis user lacks. When Redis refuses a script, its own error does not name the command.
+/// </summary>
 internal static partial class PermissionDenied
 {
     private const string SeeDocs = "See docs/security.md.";
@@ -15,21 +17,23 @@ internal static partial class PermissionDenied
             return true;
         }
 
-        // Permission errors inside a script have no error code. Redis 7.0 uses the first text; later versions and Valkey use the second.
+        // Permission errors inside a script have no error code. Redis 7.0 uses the first text; later versions and
+        // Valkey use the second.
         return exception.HasCode("ERR The user executing the script can't")
             || exception.HasCode("ERR ACL failure in script:");
     }
 
     /// <summary>
-    /// Returns an exception that names the script and its first key and, if the user lacks a permission, the commands that the script
-    /// calls. Returns null if the server did not reject the script.
+    /// Returns an exception that names the script and its first key and, if the user lacks a permission, the commands
+    /// that the script calls. Returns null if the server did not reject the script.
     /// </summary>
     public static RedisServerException? Explain(Exception exception, string script, string text, string? key)
     {
         if (Is(exception))
         {
             var commands = string.Join(' ', CommandsOf(text));
-            return NoPermission($"NOPERM for the script '{script}', which calls {commands}: {exception.Message} {SeeDocs}");
+            return NoPermission(
+                $"NOPERM for the script '{script}', which calls {commands}: {exception.Message} {SeeDocs}");
         }
 
         if (exception is RedisServerException rejection && RedisFailure.Of(exception) == RedisFailureKind.Final)
@@ -42,7 +46,8 @@ internal static partial class PermissionDenied
     }
 
     /// <summary>
-    /// Returns an exception that names the permissions for a subscription; null if the original exception has another cause.
+    /// Returns an exception that names the permissions for a subscription; null if the original exception has another
+    /// cause.
     /// </summary>
     /// <param name="exception">The original exception.</param>
     /// <param name="pattern">The pattern that matches the channels to which the user needs access.</param>

@@ -6,12 +6,14 @@ namespace AspireRedis.Coordination;
 /// <summary>Specifies whether the library may send a failed command again at once.</summary>
 internal enum RedisFailureKind
 {
-    /// <summary>The caller gets the exception. The server rejected the command, or the exception has another cause.</summary>
+    /// <summary>
+    /// The caller gets the exception. The server rejected the command, or the exception has another cause.
+    /// </summary>
     Final = 0,
 
     /// <summary>
-    /// The command was not applied and can be retried. It was never sent, or the server cannot run it at the moment, for example because
-    /// the server is not a primary.
+    /// The command was not applied and can be retried. It was never sent, or the server cannot run it at the moment,
+    /// for example because the server is not a primary.
     /// </summary>
     NotApplied,
 
@@ -23,17 +25,22 @@ internal enum RedisFailureKind
 public static class RedisFailure
 {
     /// <summary>
-    /// Returns whether an outage of Redis or its replicas has caused an exception, so that other calls would have failed too. This includes
-    /// a Redis that is full, and a region that is not active.
+    /// Returns whether an outage of Redis or its replicas has caused an exception, so that other calls would have
+    /// failed too. This includes a Redis that is full, and a region that is not active.
     /// </summary>
-    /// <param name="exception">The exception. It may come from StackExchange.Redis, or have the cause as an inner exception.</param>
-    /// <returns>true for an outage; otherwise, false. An error of another network connection is not an outage of Redis.</returns>
+    /// <param name="exception">
+    /// The exception. It may come from StackExchange.Redis, or have the cause as an inner exception.
+    /// </param>
+    /// <returns>
+    /// true for an outage; otherwise, false. An error of another network connection is not an outage of Redis.
+    /// </returns>
     public static bool IsOutage(Exception? exception) => exception switch
     {
         null => false,
         CoordinationException own => own.Cause == FailureCause.Outage,
         RedisServerException { Kind: RedisErrorKind.OutOfMemory or RedisErrorKind.Misconfigured } => true,
-        RedisException or RedisTimeoutException or RedisCommandException when Of(exception) != RedisFailureKind.Final => true,
+        RedisException or RedisTimeoutException or RedisCommandException when Of(exception) != RedisFailureKind.Final
+            => true,
         _ => IsOutage(exception.InnerException),
     };
 
@@ -51,33 +58,39 @@ public static class RedisFailure
         RedisTimeoutException { Commandstatus: CommandStatus.WaitingToBeSent or CommandStatus.WaitingInBacklog }
             => RedisFailureKind.NotApplied,
         RedisTimeoutException => RedisFailureKind.Unknown,
-        // If the server rejects the client's own PING, for example because the server's disk is full, the client closes the connection.
-        // Commands that are waiting for a reply then fail with this error.
+        // If the server rejects the client's own PING, for example because the server's disk is full, the client closes
+        // the connection. Commands that are waiting for a reply then fail with this error.
         RedisServerException { Kind: RedisErrorKind.ConnectionFault } => RedisFailureKind.Unknown,
-        // The server is starting, was demoted, lost its primary or its replicas, or is running a slow script. A script that fails with one
-        // of these errors has not written anything. OutOfMemory and Misconfigured are final, because someone usually has to fix the server
-        // first.
+        // The server is starting, was demoted, lost its primary or its replicas, or is running a slow script. A script
+        // that fails with one of these errors has not written anything. OutOfMemory and Misconfigured are final,
+        // because someone usually has to fix the server first.
         RedisServerException { Kind: RedisErrorKind.ReadOnly or RedisErrorKind.Loading or RedisErrorKind.MasterDown
             or RedisErrorKind.NoReplicas or RedisErrorKind.Busy } => RedisFailureKind.NotApplied,
         RedisServerException when IsOnOtherNode(exception) || IsUnblocked(exception) => RedisFailureKind.NotApplied,
         // The connection leads to a replica, for example during a failover.
-        RedisCommandException e when e.Message.StartsWith("Command cannot be issued to a replica", StringComparison.Ordinal)
+        RedisCommandException e when e.Message.StartsWith(
+            "Command cannot be issued to a replica",
+            StringComparison.Ordinal)
             => RedisFailureKind.NotApplied,
-        // If two threads notice that a connection was lost, the client may cancel its commands or fail them with the socket error.
-        OperationCanceledException { CancellationToken.CanBeCanceled: false } or IOException or SocketException => RedisFailureKind.Unknown,
+        // If two threads notice that a connection was lost, the client may cancel its commands or fail them with the
+        // socket error.
+        OperationCanceledException { CancellationToken.CanBeCanceled: false } or IOException or SocketException
+            => RedisFailureKind.Unknown,
         _ => RedisFailureKind.Final,
     };
 
     /// <summary>
-    /// Returns true if an exception means that a command was refused. A retry must not throw such an exception after a lost reply, because
-    /// the earlier attempt may have been applied.
+    /// Returns true if an exception means that a command was refused. A retry must not throw such an exception after a
+    /// lost reply, because the earlier attempt may have been applied.
     /// </summary>
     internal static bool ImpliesNotApplied(Exception exception)
         => exception is CoordinationException { Outcome: WriteOutcome.NotApplied }
             or RedisServerException
             or ObjectDisposedException;
 
-    /// <summary>Reports a lost reply as "not applied", for a call that has not changed any of the application's data.</summary>
+    /// <summary>
+    /// Reports a lost reply as "not applied", for a call that has not changed any of the application's data.
+    /// </summary>
     internal static async Task<T> AsReadAsync<T>(this Task<T> call)
     {
         try
@@ -90,7 +103,9 @@ public static class RedisFailure
         }
     }
 
-    /// <summary>Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.</summary>
+    /// <summary>
+    /// Returns true if a cluster node does not serve all keys of a command, which means that the slot map is outdated.
+    /// </summary>
     internal static bool IsOnOtherNode(Exception exception) => exception switch
     {
         RedisServerException e => e.Kind is RedisErrorKind.Moved
@@ -98,14 +113,17 @@ public static class RedisFailure
             or RedisErrorKind.UnknownRedirectTarget
             or RedisErrorKind.TryAgain
             or RedisErrorKind.ClusterDown,
-        // The client cannot follow a MOVED or ASK reply, because the library's tunnel leads all its connections to the same node.
+        // The client cannot follow a MOVED or ASK reply, because the library's tunnel leads all its connections to the
+        // same node.
         RedisConnectionException { FailureType: ConnectionFailureType.UnableToConnect } e
             => e.Message.Contains(" serving hashslot ", StringComparison.Ordinal),
         RedisUnavailableException { InnerException: { } inner } => IsOnOtherNode(inner),
         _ => false,
     };
 
-    /// <summary>Returns true if a cluster node refused a command because its slot is moving or has just moved.</summary>
+    /// <summary>
+    /// Returns true if a cluster node refused a command because its slot is moving or has just moved.
+    /// </summary>
     internal static bool IsSlotMoving(Exception exception)
         => exception is not (RedisUnavailableException or RedisServerException { Kind: RedisErrorKind.ClusterDown })
             && IsOnOtherNode(exception);
@@ -119,11 +137,12 @@ public static class RedisFailure
     internal static bool IsUnblocked(Exception? exception) => exception.HasCode("UNBLOCKED");
 
     /// <summary>
-    /// Returns true if an error reply starts with <paramref name="code"/>. Use this for errors without a <see cref="RedisErrorKind"/>,
-    /// such as those from the library's own scripts.
+    /// Returns true if an error reply starts with <paramref name="code"/>. Use this for errors without a
+    /// <see cref="RedisErrorKind"/>, such as those from the library's own scripts.
     /// </summary>
     internal static bool HasCode(this Exception? exception, string code)
-        => exception is RedisServerException && $"{exception.Message} ".StartsWith($"{code} ", StringComparison.Ordinal);
+        => exception is RedisServerException
+            && $"{exception.Message} ".StartsWith($"{code} ", StringComparison.Ordinal);
 
     /// <summary>Creates the exception for an error reply that was not received through StackExchange.Redis.</summary>
     internal static RedisServerException OfReply(string reply)
@@ -144,8 +163,8 @@ public static class RedisFailure
     }
 
     /// <summary>
-    /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example by cancelling, by
-    /// passing an invalid argument, or by using a lost lease.
+    /// Returns true if an exception comes from Redis or the network. Returns false if the caller caused it, for example
+    /// by cancelling, by passing an invalid argument, or by using a lost lease.
     /// </summary>
     internal static bool IsRedisError(this Exception exception) => exception switch
     {

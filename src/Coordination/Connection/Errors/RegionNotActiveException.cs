@@ -1,8 +1,8 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The exception that is thrown when a region refuses a write because it is not the active region. Nothing was changed. The library does
-/// not retry the write. Send it to the active region instead.
+/// The exception that is thrown when a region refuses a write because it is not the active region. Nothing was changed.
+/// The library does not retry the write. Send it to the active region instead.
 /// </summary>
 public sealed class RegionNotActiveException : CoordinationException
 {
@@ -32,7 +32,8 @@ public sealed class RegionNotActiveException : CoordinationException
     public long Epoch { get; }
 
     /// <summary>
-    /// Returns true if a write failed because its region is not active. Recognizes both this exception and the server's error.
+    /// Returns true if a write failed because its region is not active. Recognizes both this exception and the server's
+    /// error.
     /// </summary>
     internal static bool IsCauseOf(Exception exception)
         => exception is RegionNotActiveException
@@ -45,6 +46,7 @@ public sealed class RegionNotActiveException : CoordinationException
         {
             return $"Region '{region}' does not accept writes, and no region is known that does.";
         }
+
         return activeRegion == region
             ? $"Region '{region}' does not accept writes: its write permit has expired (epoch {epoch})."
             : $"Region '{region}' does not accept writes; '{activeRegion}' does (epoch {epoch}).";

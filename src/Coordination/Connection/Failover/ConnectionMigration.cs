@@ -5,27 +5,29 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds back new commands.
+/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds
+/// back new commands.
 /// </summary>
 /// <remarks>
-/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all earlier commands have
-/// been answered. Then the sockets are closed, and the clients reconnect to the new primary.
+/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all
+/// earlier commands have been answered. Then the sockets are closed, and the clients reconnect to the new primary.
 /// <para>
-/// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a failover, it may be
-/// dead, frozen or unreachable. Commands that it does not answer promptly are abandoned. Otherwise, it could still execute buffered
-/// commands when it resumes after a pause.
+/// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a
+/// failover, it may be dead, frozen or unreachable. Commands that it does not answer promptly are abandoned. Otherwise,
+/// it could still execute buffered commands when it resumes after a pause.
 /// </para>
 /// </remarks>
 /// <param name="route">The route that the connections follow.</param>
 /// <param name="planned">true for a planned switchover.</param>
 /// <param name="logger">The logger.</param>
 /// <param name="renew">
-/// true to reconnect even if the node is the same. A client that last saw the node as a replica refuses to send writes to it, and rechecks
-/// its role only once a minute.
+/// true to reconnect even if the node is the same. A client that last saw the node as a replica refuses to send writes
+/// to it, and rechecks its role only once a minute.
 /// </param>
 internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILogger logger, bool renew = false)
 {
     private static readonly TimeSpan s_stepTimeout = TimeSpan.FromSeconds(1);
+
     // A running server answers within this time. A frozen one must not delay commands for longer.
     private static readonly TimeSpan s_failoverDrainTimeout = TimeSpan.FromMilliseconds(25);
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
@@ -58,6 +60,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 route.Fence(dedicated: !planned);
             }
+
             await Task.WhenAll(route.Attached.Select(WaitForNewPrimaryAsync)).ConfigureAwait(false);
         }
         finally
@@ -65,6 +68,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             // Open the gate even after an error. Some commands may then fail, but none waits forever.
             route.OpenGate();
         }
+
         if (planned)
         {
             // Give the dedicated connections time to receive their last replies.
@@ -85,6 +89,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
                 // No command is waiting for a reply. The client sends its queued commands after it reconnects.
                 return;
             }
+
             while (true)
             {
                 var remaining = timeout - route.Clock.GetElapsedTime(start);
@@ -111,8 +116,8 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
 
     /// <summary>Waits until the connection leads to the new primary.</summary>
     /// <remarks>
-    /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose them, and their
-    /// outcome would be unknown.
+    /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose
+    /// them, and their outcome would be unknown.
     /// </remarks>
     private async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
     {
@@ -140,6 +145,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 // The command was sent on the closed socket, or the client refused to send it.
             }
+
             await Task.Delay(s_pollInterval, route.Clock).ConfigureAwait(false);
         }
     }

@@ -6,24 +6,28 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Measures how long a failover affects commands from this process: from the start of the first failed or delayed command to the first
-/// success on the new primary. Creates one span for each failover.
+/// Measures how long a failover affects commands from this process: from the start of the first failed or delayed
+/// command to the first success on the new primary. Creates one span for each failover.
 /// </summary>
-/// <remarks>The span contains the Sentinel messages as events, and links to the spans of the delayed commands.</remarks>
+/// <remarks>
+/// The span contains the Sentinel messages as events, and links to the spans of the delayed commands.
+/// </remarks>
 /// <param name="logger">The logger.</param>
 /// <param name="isAnnounced">
-/// true if Sentinels announce each change of the primary, possibly after this process has noticed it; false for a cluster, which does not
-/// announce changes.
+/// true if Sentinels announce each change of the primary, possibly after this process has noticed it; false for a
+/// cluster, which does not announce changes.
 /// </param>
 internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool isAnnounced = true)
 {
     // A command that takes longer counts as delayed.
     private static readonly TimeSpan s_delayThreshold = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(250);
+
     // Other delayed commands may end shortly after the first success. Wait for them, so that the span can link to them.
     private static readonly TimeSpan s_settlePeriod = TimeSpan.FromMilliseconds(500);
-    // The maximum time to wait for the Sentinels' announcement and for the first success, which can come late if the process sends few
-    // commands.
+
+    // The maximum time to wait for the Sentinels' announcement and for the first success, which can come late if the
+    // process sends few commands.
     private static readonly TimeSpan s_completionTimeout = TimeSpan.FromSeconds(30);
 
     // The maximum number of links in a failover's span. A failover can delay thousands of commands.
@@ -53,12 +57,14 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
         {
             return;
         }
+
         lock (_lock)
         {
             if (isDelayed)
             {
                 RecordDelay(start);
             }
+
             if (_failover is null)
             {
                 // The problem ended without a failover.
@@ -73,7 +79,9 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
         }
     }
 
-    /// <summary>Called when a command fails because no primary is available. The command started at <paramref name="start"/>.</summary>
+    /// <summary>
+    /// Called when a command fails because no primary is available. The command started at <paramref name="start"/>.
+    /// </summary>
     public void OnCommandFailed(long start)
     {
         lock (_lock)
@@ -96,24 +104,30 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
                 // Valkey sends this message at the start of each manual failover, although the primary was never down.
                 if (_milestones.ContainsKey("sdown") || _milestones.ContainsKey("odown"))
                 {
-                    logger.LogInformation("Sentinel {Sentinel} no longer considers the primary down.",
+                    logger.LogInformation(
+                        "Sentinel {Sentinel} no longer considers the primary down.",
                         EndPointCollection.ToString(sentinel));
                     _milestones.Clear();
                 }
+
                 return;
             }
+
             // These messages never start a failover. They belong to one that has already been reported.
             if (_milestones.Count == 0 && message is not ("+sdown" or "+odown" or "+try-failover"))
             {
                 return;
             }
+
             if (message[0] == '+' && _milestones.TryAdd(message[1..], new Milestone(clock.GetTimestamp(), sentinel)))
             {
                 _isFailoverSuspected = true;
                 if (message is "+sdown" or "+odown")
                 {
-                    logger.LogWarning("Sentinel {Sentinel} reports {Message} for the primary.",
-                        EndPointCollection.ToString(sentinel), message);
+                    logger.LogWarning(
+                        "Sentinel {Sentinel} reports {Message} for the primary.",
+                        EndPointCollection.ToString(sentinel),
+                        message);
                 }
             }
         }
@@ -138,18 +152,28 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
             {
                 Complete(_failover);
             }
+
             failover = new Failover(former, primary, planned, clock.GetTimestamp());
             _failover = failover;
 
-            var report = new FailoverReport(former, primary, planned, TimeOf(failover.At), IsOver: false, Blackout: null);
+            var report = new FailoverReport(
+                former,
+                primary,
+                planned,
+                TimeOf(failover.At),
+                IsOver: false,
+                Blackout: null);
             _recent = [report, .. _recent.Take(MaxRecent - 1)];
             _milestones["followed"] = new Milestone(failover.At, null);
             _isFailoverSuspected = true;
         }
+
         _ = CompleteAsync(failover);
     }
 
-    /// <summary>Called when the current failover has delayed a command. Links the failover's span to the command.</summary>
+    /// <summary>
+    /// Called when the current failover has delayed a command. Links the failover's span to the command.
+    /// </summary>
     public void OnCommandDelayed(ActivityContext command)
     {
         lock (_lock)
@@ -174,6 +198,7 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
                 {
                     return;
                 }
+
                 if (IsOver(failover))
                 {
                     Complete(failover);
@@ -196,8 +221,8 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
     }
 
     /// <summary>
-    /// Reports a failover after it has ended, with one log entry, one metric and one span. Anything else that should happen once per
-    /// failover belongs here.
+    /// Reports a failover after it has ended, with one log entry, one metric and one span. Anything else that should
+    /// happen once per failover belongs here.
     /// </summary>
     private void Complete(Failover failover)
     {
@@ -227,6 +252,7 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
                 failover.From,
                 failover.To);
         }
+
         _recent = [_recent[0] with { IsOver = true, Blackout = blackout }, .. _recent[1..]];
         _failover = null;
         _firstDelayedAt = 0;
@@ -273,7 +299,8 @@ internal sealed class FailoverObserver(ILogger logger, TimeProvider clock, bool 
         activity.SetEndTime(TimeOf(end).UtcDateTime);
     }
 
-    private void RecordDelay(long start) => _firstDelayedAt = _firstDelayedAt == 0 ? start : Math.Min(_firstDelayedAt, start);
+    private void RecordDelay(long start)
+        => _firstDelayedAt = _firstDelayedAt == 0 ? start : Math.Min(_firstDelayedAt, start);
 
     private DateTimeOffset TimeOf(long ticks) => _originTime + clock.GetElapsedTime(_origin, ticks);
 

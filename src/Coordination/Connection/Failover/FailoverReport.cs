@@ -7,7 +7,14 @@ namespace AspireRedis.Coordination;
 /// <param name="At">The time at which this process switched to the new primary, according to its own clock.</param>
 /// <param name="IsOver">true if the failover has ended and <paramref name="Blackout"/> is final.</param>
 /// <param name="Blackout">
-/// The time during which commands from this process failed or were delayed. It starts with the first affected command, and ends with the
-/// first command that succeeds on the new primary. null if no command was affected, or while <paramref name="IsOver"/> is false.
+/// The time during which commands from this process failed or were delayed. It starts with the first affected command,
+/// and ends with the first command that succeeds on the new primary. null if no command was affected, or while
+/// <paramref name="IsOver"/> is false.
 /// </param>
-public sealed record FailoverReport(string From, string To, bool IsPlanned, DateTimeOffset At, bool IsOver, TimeSpan? Blackout);
+public sealed record FailoverReport(
+    string From,
+    string To,
+    bool IsPlanned,
+    DateTimeOffset At,
+    bool IsOver,
+    TimeSpan? Blackout);

@@ -5,13 +5,15 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination.Connection;
 
-/// <summary>Lets a client reconnect immediately after the primary has changed, and otherwise every half second.</summary>
+/// <summary>
+/// Lets a client reconnect immediately after the primary has changed, and otherwise every half second.
+/// </summary>
 /// <remarks>
-/// The client calls this policy at each heartbeat, even while a connection attempt is in progress. If the policy allows a retry, the
-/// client abandons that attempt. With a shorter interval, no attempt would succeed on a slow network.
+/// The client calls this policy at each heartbeat, even while a connection attempt is in progress. If the policy allows
+/// a retry, the client abandons that attempt. With a shorter interval, no attempt would succeed on a slow network.
 /// <para>
-/// A TLS handshake gets up to 5 seconds, because it can be slow on a busy machine. Also, a client that abandons its first handshake never
-/// reports why later ones fail.
+/// A TLS handshake gets up to 5 seconds, because it can be slow on a busy machine. Also, a client that abandons its
+/// first handshake never reports why later ones fail.
 /// </para>
 /// </remarks>
 internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
@@ -35,7 +37,9 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     private TimeProvider Clock => _route?.Clock ?? TimeProvider.System;
 
     /// <summary>Applies this policy to the options of one connection.</summary>
-    /// <param name="options">The options. If you clone them for another connection, call this method for the clone too.</param>
+    /// <param name="options">
+    /// The options. If you clone them for another connection, call this method for the clone too.
+    /// </param>
     /// <param name="route">The route whose changes trigger a reconnect; null if there is none.</param>
     public static void Use(ConfigurationOptions options, PrimaryRoute? route)
     {
@@ -69,8 +73,8 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
     }
 
     /// <summary>
-    /// Returns true if the attempt that started <paramref name="elapsed"/> ago is still in its handshake. The client closes the socket of
-    /// a failed attempt. Later attempts are ignored, because they belong to other connections.
+    /// Returns true if the attempt that started <paramref name="elapsed"/> ago is still in its handshake. The client
+    /// closes the socket of a failed attempt. Later attempts are ignored, because they belong to other connections.
     /// </summary>
     private bool IsInHandshake(TimeSpan elapsed)
     {
@@ -88,6 +92,7 @@ internal sealed class FastReconnectPolicy : IReconnectRetryPolicy
         {
             _attempts[(node, type)] = (socket, Clock.GetTimestamp());
         }
+
         _innerCallback?.Invoke(node, type, socket);
     }
 }

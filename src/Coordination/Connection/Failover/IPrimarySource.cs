@@ -3,8 +3,8 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Finds the current primary and directs connections to it. One implementation queries the Sentinels. The other queries the nodes of a
-/// Redis Cluster on behalf of one shard. Implementations are safe for concurrent use.
+/// Finds the current primary and directs connections to it. One implementation queries the Sentinels. The other queries
+/// the nodes of a Redis Cluster on behalf of one shard. Implementations are safe for concurrent use.
 /// </summary>
 internal interface IPrimarySource
 {
@@ -12,8 +12,8 @@ internal interface IPrimarySource
     PrimaryRoute Route { get; }
 
     /// <summary>
-    /// Gets the error that prevents the primary from being found, such as a missing permission; null if there is none or the primary is
-    /// known.
+    /// Gets the error that prevents the primary from being found, such as a missing permission; null if there is none
+    /// or the primary is known.
     /// </summary>
     string? Refusal { get; }
 
@@ -22,7 +22,8 @@ internal interface IPrimarySource
     Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken);
 
     /// <summary>
-    /// Returns how many replicas of a primary could be promoted. A write survives any failover only if all of them have it.
+    /// Returns how many replicas of a primary could be promoted. A write survives any failover only if all of them have
+    /// it.
     /// </summary>
     /// <param name="primary">The primary.</param>
     /// <param name="followers">
@@ -33,6 +34,8 @@ internal interface IPrimarySource
     /// <summary>Returns true if a count is still valid because nothing has changed since.</summary>
     bool IsCurrent(in PromotableCount count);
 
-    /// <summary>Looks for the primary immediately. Call this when a node reports that another node serves the key.</summary>
+    /// <summary>
+    /// Looks for the primary immediately. Call this when a node reports that another node serves the key.
+    /// </summary>
     void Refresh();
 }

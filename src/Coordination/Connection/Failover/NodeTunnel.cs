@@ -8,7 +8,9 @@ namespace AspireRedis.Coordination.Connection;
 /// <summary>Lets a dedicated connection reach its node only while the node is the primary.</summary>
 internal sealed class NodeTunnel(PrimaryRoute route, EndPoint node, Tunnel? inner) : DelegatingTunnel(inner)
 {
-    public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    public override ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken)
     {
         if (!node.Equals(route.Primary))
         {

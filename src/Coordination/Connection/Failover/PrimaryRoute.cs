@@ -8,14 +8,16 @@ namespace AspireRedis.Coordination.Connection;
 
 /// <summary>Tracks the current primary and the sockets that are connected to it. Safe for concurrent use.</summary>
 /// <remarks>
-/// A failover closes the sockets but keeps the client objects. Each client reconnects through <see cref="PrimaryTunnel"/>, which gets the
-/// new address from this class.
+/// A failover closes the sockets but keeps the client objects. Each client reconnects through
+/// <see cref="PrimaryTunnel"/>, which gets the new address from this class.
 /// </remarks>
 internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock)
 {
     // A switchover takes up to three seconds. Clients notice slightly later that their sockets were closed.
     private static readonly TimeSpan s_switchoverPeriod = TimeSpan.FromSeconds(4);
-    // A command that takes longer than the threshold was delayed. A failover may be the cause if the command started within the margin.
+
+    // A command that takes longer than the threshold was delayed. A failover may be the cause if the command started
+    // within the margin.
     private static readonly TimeSpan s_delayThreshold = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_failoverMargin = TimeSpan.FromSeconds(1);
 
@@ -41,7 +43,9 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     /// <summary>Gets the address of the current primary; null until it is known.</summary>
     public EndPoint? Primary => Volatile.Read(ref _primary);
 
-    /// <summary>Gets the time at which the primary last changed, as a timestamp of the clock; 0 until a primary is known.</summary>
+    /// <summary>
+    /// Gets the time at which the primary last changed, as a timestamp of the clock; 0 until a primary is known.
+    /// </summary>
     public long ChangedAt => Volatile.Read(ref _changedAt);
 
     /// <summary>Gets a task that completes when the primary next changes.</summary>
@@ -57,18 +61,20 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     }
 
     /// <summary>
-    /// Gets a task that completes when commands may be sent again; null if they may be sent now. After the primary has changed, commands
-    /// wait until <see cref="ConnectionMigration"/> has moved the shared connections.
+    /// Gets a task that completes when commands may be sent again; null if they may be sent now. After the primary has
+    /// changed, commands wait until <see cref="ConnectionMigration"/> has moved the shared connections.
     /// </summary>
     public Task? Gate => Volatile.Read(ref _gate)?.Task;
 
     /// <summary>
-    /// Gets the gate for dedicated connections. They wait only during a planned switchover, while the old primary still answers earlier
-    /// commands. After a failover, they can connect to the new primary immediately.
+    /// Gets the gate for dedicated connections. They wait only during a planned switchover, while the old primary still
+    /// answers earlier commands. After a failover, they can connect to the new primary immediately.
     /// </summary>
     public Task? DedicatedGate => Volatile.Read(ref _planned) ? Gate : null;
 
-    /// <summary>Gets a value indicating whether a planned switchover is in progress. Lost connections are then expected.</summary>
+    /// <summary>
+    /// Gets a value indicating whether a planned switchover is in progress. Lost connections are then expected.
+    /// </summary>
     public bool IsSwitchingOver
     {
         get
@@ -98,6 +104,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             return;
         }
+
         lock (_lock)
         {
             _attached.AddOrUpdate(connection, null);
@@ -115,18 +122,22 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
             {
                 throw new IOException($"{EndPointCollection.ToString(node)} is no longer the primary.");
             }
+
             foreach (var closed in _sockets.Keys.Where(known => known.SafeHandle.IsClosed).ToList())
             {
                 _sockets.Remove(closed);
             }
+
             _sockets[socket] = (node, dedicated);
         }
     }
 
-    /// <summary>Directs new connections to another node. Existing connections stay open until <see cref="Fence"/> is called.</summary>
+    /// <summary>
+    /// Directs new connections to another node. Existing connections stay open until <see cref="Fence"/> is called.
+    /// </summary>
     /// <remarks>
-    /// This also closes the gate, unless there was no primary before. The caller must always call <see cref="OpenGate"/> afterwards, even
-    /// after an error.
+    /// This also closes the gate, unless there was no primary before. The caller must always call
+    /// <see cref="OpenGate"/> afterwards, even after an error.
     /// </remarks>
     /// <param name="node">The new primary.</param>
     /// <param name="planned">true for a planned switchover.</param>
@@ -140,16 +151,19 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
                 _gateHolders++;
                 _gate ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             }
+
             if (!node.Equals(_primary))
             {
                 _former = _primary;
             }
+
             Volatile.Write(ref _planned, planned);
             Volatile.Write(ref _primary, node);
             Volatile.Write(ref _changedAt, Clock.GetTimestamp());
             changed = _changed;
             _changed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
+
         changed.SetResult();
     }
 
@@ -163,15 +177,17 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
             {
                 return;
             }
+
             gate = _gate;
             Volatile.Write(ref _gate, null);
         }
+
         gate?.TrySetResult();
     }
 
     /// <summary>
-    /// If a failover delayed a command, adds an event to the command's span and links the failover's span to it. The command started at
-    /// <paramref name="start"/> and has just ended.
+    /// If a failover delayed a command, adds an event to the command's span and links the failover's span to it. The
+    /// command started at <paramref name="start"/> and has just ended.
     /// </summary>
     public void RecordDelay(Activity? span, long start)
     {
@@ -181,6 +197,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
         {
             return;
         }
+
         EndPoint? from;
         EndPoint? to;
         bool planned;
@@ -190,11 +207,13 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
             to = _primary;
             planned = _planned;
         }
+
         if (from is null)
         {
             // Finding the first primary is not a failover.
             return;
         }
+
         span.AddEvent(new ActivityEvent("redis.failover", tags: new ActivityTagsCollection
         {
             ["redis.failover.from"] = EndPointCollection.ToString(from),
@@ -206,11 +225,12 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
     }
 
     /// <summary>
-    /// Closes the sockets to all nodes except the current primary. Each connection is reset, which discards its send buffer. Otherwise, an
-    /// old primary could still receive buffered commands when it resumes after a pause.
+    /// Closes the sockets to all nodes except the current primary. Each connection is reset, which discards its send
+    /// buffer. Otherwise, an old primary could still receive buffered commands when it resumes after a pause.
     /// </summary>
     /// <param name="dedicated">true to close dedicated connections too.</param>
-    public void Fence(bool dedicated) => Close(socket => !socket.Node.Equals(_primary) && (dedicated || !socket.Dedicated));
+    public void Fence(bool dedicated)
+        => Close(socket => !socket.Node.Equals(_primary) && (dedicated || !socket.Dedicated));
 
     /// <summary>Resets all dedicated connections, including those to the current primary.</summary>
     public void CloseDedicated() => Close(socket => socket.Dedicated);
@@ -229,6 +249,7 @@ internal sealed class PrimaryRoute(FailoverObserver observer, TimeProvider clock
                 _sockets.Remove(socket);
             }
         }
+
         Reset(stale);
     }
 

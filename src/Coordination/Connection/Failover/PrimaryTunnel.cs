@@ -7,8 +7,8 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named after a Sentinel
-/// service or a shard. It keeps unsent commands and sends them after it reconnects.
+/// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named
+/// after a Sentinel service or a shard. It keeps unsent commands and sends them after it reconnects.
 /// </summary>
 internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : DelegatingTunnel(inner)
 {
@@ -20,7 +20,8 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
     public IPrimarySource Source { get; } = source;
 
     /// <summary>
-    /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>, which never changes.
+    /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>,
+    /// which never changes.
     /// </summary>
     public void ApplyTo(ConfigurationOptions options, string name)
     {
@@ -29,6 +30,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         options.ServiceName = null;
         options.EndPoints.Clear();
         options.EndPoints.Add(new DnsEndPoint(name, 6379));
+
         // The name does not exist in DNS.
         options.ResolveDns = false;
         options.TieBreaker = "";
@@ -36,7 +38,9 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         FastReconnectPolicy.Use(options, route);
     }
 
-    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken)
     {
         var node = await Source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
         var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
@@ -44,6 +48,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         {
             _nodes[address] = node;
         }
+
         return address;
     }
 

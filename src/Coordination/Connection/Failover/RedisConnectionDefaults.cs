@@ -5,14 +5,14 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Provides connection settings that help a service reconnect quickly after a failover.</summary>
 /// <remarks>
-/// In a test, we killed the primary of a deployment whose Sentinels detect failures after 1 second. Commands failed for 6 to 7 seconds
-/// with the StackExchange.Redis defaults, and for 2.5 to 2.8 seconds with these settings.
+/// In a test, we killed the primary of a deployment whose Sentinels detect failures after 1 second. Commands failed for
+/// 6 to 7 seconds with the StackExchange.Redis defaults, and for 2.5 to 2.8 seconds with these settings.
 /// </remarks>
 public static class RedisConnectionDefaults
 {
     /// <summary>
-    /// Applies the settings to <paramref name="options"/>. Existing credentials and endpoints are kept. An endpoint without a port gets
-    /// the default port.
+    /// Applies the settings to <paramref name="options"/>. Existing credentials and endpoints are kept. An endpoint
+    /// without a port gets the default port.
     /// </summary>
     public static void Apply(ConfigurationOptions options)
     {
@@ -23,19 +23,25 @@ public static class RedisConnectionDefaults
         {
             options.EndPoints[i] = NodeAddress.WithDefaultPort(options.EndPoints[i], port);
         }
-        // Host names are resolved for each connection, because a server's address can change. EndpointMap does this, unless the
-        // application provides its own tunnel.
+
+        // Host names are resolved for each connection, because a server's address can change. EndpointMap does this,
+        // unless the application provides its own tunnel.
         options.ResolveDns = false;
         options.Tunnel ??= EndpointMap.Empty;
+
         // A service can start before Redis. It then waits, and its health check reports that Redis is unavailable.
         options.AbortOnConnectFail = false;
         FastReconnectPolicy.Use(options, route: null);
+
         // The default of 5 s is meant for distant servers. A hanging connection attempt must not outlast the failover.
         options.ConnectTimeout = 2000;
+
         // The client reconnects only at a heartbeat.
         options.HeartbeatInterval = TimeSpan.FromMilliseconds(100);
+
         // Without this, the client refuses to send INFO, CONFIG, REPLICAOF and most CLIENT commands.
         options.AllowAdmin = true;
+
         // Not every proxy supports RESP3.
         options.Protocol ??= RedisProtocol.Resp2;
     }

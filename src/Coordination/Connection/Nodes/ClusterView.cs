@@ -25,7 +25,9 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
 
     /// <summary>Parses a reply to <c>CLUSTER NODES</c>.</summary>
     /// <param name="text">The reply.</param>
-    /// <param name="reporter">The address of the node that replied. The reply lacks this address if the node does not know it.</param>
+    /// <param name="reporter">
+    /// The address of the node that replied. The reply lacks this address if the node does not know it.
+    /// </param>
     /// <exception cref="FormatException">The reply is invalid.</exception>
     public static ClusterView Parse(string text, EndPoint reporter)
     {
@@ -43,18 +45,29 @@ internal sealed record ClusterView(string ReporterId, IReadOnlyList<ClusterNodeS
 
 /// <summary>The description of one node in a <see cref="ClusterView"/>. Immutable.</summary>
 /// <param name="Id">The ID of the node. It changes only if the node loses its configuration file.</param>
-/// <param name="Address">The address of the node, including its host name if it announces one; null if the address is not known.</param>
+/// <param name="Address">
+/// The address of the node, including its host name if it announces one; null if the address is not known.
+/// </param>
 /// <param name="Flags">The flags of the node, such as <c>master</c> or <c>fail</c>.</param>
 /// <param name="PrimaryId">The ID of the primary from which the node replicates; null if the node is a primary.</param>
-/// <param name="Epoch">The configuration epoch. If two nodes claim the same slot, the one with the higher epoch serves it.</param>
+/// <param name="Epoch">
+/// The configuration epoch. If two nodes claim the same slot, the one with the higher epoch serves it.
+/// </param>
 /// <param name="Slots">The slot ranges that the node serves.</param>
 internal sealed record ClusterNodeState(
-    string Id, EndPoint? Address, string[] Flags, string? PrimaryId, long Epoch, IReadOnlyList<(int First, int Last)> Slots)
+    string Id,
+    EndPoint? Address,
+    string[] Flags,
+    string? PrimaryId,
+    long Epoch,
+    IReadOnlyList<(int First, int Last)> Slots)
 {
     /// <summary>Gets a value indicating whether the reporting node is connected to this node.</summary>
     public bool IsConnected { get; init; }
 
-    /// <summary>Gets the slots that the node is sending to another node key by key. Only the node itself reports them.</summary>
+    /// <summary>
+    /// Gets the slots that the node is sending to another node key by key. Only the node itself reports them.
+    /// </summary>
     public IReadOnlyList<int> MovingSlots { get; init; } = [];
 
     public bool IsSelf => Has("myself");
@@ -64,7 +77,9 @@ internal sealed record ClusterNodeState(
     /// <summary>Gets a value indicating whether a majority of the primaries considers the node down.</summary>
     public bool IsFailed => Has("fail");
 
-    /// <summary>Gets a value indicating whether the node is still joining the cluster or has no known address.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the node is still joining the cluster or has no known address.
+    /// </summary>
     public bool IsUnknown => Address is null || Has("handshake") || Has("noaddr");
 
     /// <summary>Gets the name by which a primary lists this node as its replica: <c>host:port</c>.</summary>
@@ -80,13 +95,14 @@ internal sealed record ClusterNodeState(
     /// <exception cref="FormatException">The line is invalid.</exception>
     public static ClusterNodeState Parse(string line, EndPoint reporter)
     {
-        // The format is "ID HOST:PORT@BUS[,NAME] FLAGS PRIMARY PING PONG EPOCH LINK SLOT...". A slot is "1" or "1-5", or "[1->-ID]" during
-        // its migration.
+        // The format is "ID HOST:PORT@BUS[,NAME] FLAGS PRIMARY PING PONG EPOCH LINK SLOT...". A slot is "1" or "1-5",
+        // or "[1->-ID]" during its migration.
         var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         if (words.Length < 8 || !long.TryParse(words[6], CultureInfo.InvariantCulture, out var epoch))
         {
             throw new FormatException($"Invalid line in the reply to CLUSTER NODES: '{line}'.");
         }
+
         var flags = words[2].Split(',');
         var address = ParseAddress(words[1], flags.Contains("myself") ? reporter : null);
         var primaryId = words[3] == "-" ? null : words[3];

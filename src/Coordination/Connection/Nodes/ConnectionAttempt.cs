@@ -8,7 +8,8 @@ internal static class ConnectionAttempt
 {
     /// <summary>Connects to Redis. If the caller cancels, the connection is closed as soon as it opens.</summary>
     public static async Task<ConnectionMultiplexer> ConnectAsync(
-        ConfigurationOptions options, CancellationToken cancellationToken = default)
+        ConfigurationOptions options,
+        CancellationToken cancellationToken = default)
     {
         var connecting = Background.Start(() => ConnectionMultiplexer.ConnectAsync(options));
         try
@@ -17,8 +18,11 @@ internal static class ConnectionAttempt
         }
         catch (OperationCanceledException)
         {
-            _ = connecting.Observed().ContinueWith(static task => task.Result.Dispose(), CancellationToken.None,
-                TaskContinuationOptions.OnlyOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            _ = connecting.Observed().ContinueWith(
+                static task => task.Result.Dispose(),
+                CancellationToken.None,
+                TaskContinuationOptions.OnlyOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
+                TaskScheduler.Default);
             throw;
         }
     }

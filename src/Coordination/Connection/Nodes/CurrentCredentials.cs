@@ -4,8 +4,8 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Makes each new connection use the application's current user name and password. Connections are created from copies of the options.
-/// Without this class, they would keep the old password after a change.
+/// Makes each new connection use the application's current user name and password. Connections are created from copies
+/// of the options. Without this class, they would keep the old password after a change.
 /// </summary>
 internal sealed class CurrentCredentials : DefaultOptionsProvider
 {
@@ -30,16 +30,18 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
     public static ConfigurationOptions Copy(ConfigurationOptions source)
     {
         var copy = source.Clone();
+
         // The default value depends on the provider, which is replaced below.
         copy.Ssl = source.Ssl;
         Use(copy, new CurrentCredentials(source, isForSentinel: false));
         if (source.Defaults.Password is not null)
         {
-            // The password is a token that expires. The provider can sign in again only on the connection for commands, so the
-            // subscriptions must share it.
+            // The password is a token that expires. The provider can sign in again only on the connection for commands,
+            // so the subscriptions must share it.
             copy.Protocol ??= RedisProtocol.Resp3;
             copy.SharedSubscriptionConnection = true;
         }
+
         return copy;
     }
 
@@ -52,7 +54,8 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
 
     public override bool GetDefaultSsl(EndPointCollection endPoints) => _source.Defaults.GetDefaultSsl(endPoints);
 
-    public override string? GetSslHostFromEndpoints(EndPointCollection endPoints) => _source.Defaults.GetSslHostFromEndpoints(endPoints);
+    public override string? GetSslHostFromEndpoints(EndPointCollection endPoints)
+        => _source.Defaults.GetSslHostFromEndpoints(endPoints);
 
     public override Task AfterConnectAsync(ConnectionMultiplexer multiplexer, Action<string> log)
         => _source.Defaults.AfterConnectAsync(multiplexer, log);
@@ -60,6 +63,7 @@ internal sealed class CurrentCredentials : DefaultOptionsProvider
     private static void Use(ConfigurationOptions options, CurrentCredentials credentials)
     {
         options.Defaults = credentials;
+
         // Credentials in the options themselves would take precedence.
         options.User = null;
         options.Password = null;

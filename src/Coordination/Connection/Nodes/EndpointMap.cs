@@ -6,12 +6,12 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Maps the addresses that Sentinels and nodes report to addresses that this process can reach. The two differ, for example, if only the
-/// nodes run in containers.
+/// Maps the addresses that Sentinels and nodes report to addresses that this process can reach. The two differ, for
+/// example, if only the nodes run in containers.
 /// </summary>
 /// <remarks>
-/// Only sockets use the mapped address. Certificates, logs and traces use the node's own address. Host names are resolved for each
-/// connection; see <see cref="NodeAddress"/>. Immutable and safe for concurrent use.
+/// Only sockets use the mapped address. Certificates, logs and traces use the node's own address. Host names are
+/// resolved for each connection; see <see cref="NodeAddress"/>. Immutable and safe for concurrent use.
 /// </remarks>
 internal sealed class EndpointMap : Tunnel
 {
@@ -23,11 +23,14 @@ internal sealed class EndpointMap : Tunnel
     public static EndpointMap Empty { get; } = new([]);
 
     /// <summary>Parses a map.</summary>
-    /// <param name="text">The map, such as <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. IPv6 addresses need brackets.</param>
+    /// <param name="text">
+    /// The map, such as <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. IPv6 addresses need brackets.
+    /// </param>
     /// <exception cref="FormatException">The map is invalid. The message contains the invalid entry.</exception>
     public static EndpointMap Parse(string text)
     {
         ArgumentNullException.ThrowIfNull(text);
+
         var map = new Dictionary<EndPoint, EndPoint>();
         foreach (var entry in text.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
         {
@@ -37,9 +40,11 @@ internal sealed class EndpointMap : Tunnel
                 || !map.TryAdd(address, target))
             {
                 throw new FormatException(
-                    $"Invalid entry '{entry}' in the endpoint map. Use address:port=address:port, and map each address only once.");
+                    $"Invalid entry '{entry}' in the endpoint map. Use address:port=address:port, "
+                    + "and map each address only once.");
             }
         }
+
         return new(map);
     }
 
@@ -51,7 +56,9 @@ internal sealed class EndpointMap : Tunnel
     }
 
     /// <inheritdoc/>
-    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken)
     {
         var target = Of(endpoint);
         try

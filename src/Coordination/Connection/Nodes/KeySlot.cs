@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Calculates the Redis Cluster slot of a key: the CRC16 (XMODEM) of the key, modulo 16384. If the key has a hash tag, such as
-/// <c>{user1}</c>, only the text in the braces counts. See
+/// Calculates the Redis Cluster slot of a key: the CRC16 (XMODEM) of the key, modulo 16384. If the key has a hash tag,
+/// such as <c>{user1}</c>, only the text in the braces counts. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#key-distribution-model.
 /// </summary>
 internal static class KeySlot
@@ -27,6 +27,7 @@ internal static class KeySlot
         {
             key = key.Slice(open + 1, length);
         }
+
         return Crc16(key) % Count;
     }
 
@@ -45,6 +46,7 @@ internal static class KeySlot
         {
             crc = ((crc << 8) ^ s_table[((crc >> 8) ^ b) & 0xFF]) & 0xFFFF;
         }
+
         return (ushort)crc;
     }
 
@@ -58,8 +60,10 @@ internal static class KeySlot
             {
                 crc = (crc & 0x8000) != 0 ? (crc << 1) ^ 0x1021 : crc << 1;
             }
+
             table[i] = (ushort)crc;
         }
+
         return table;
     }
 }

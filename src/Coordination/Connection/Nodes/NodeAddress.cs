@@ -5,8 +5,8 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Parses and resolves node addresses. Sentinels and servers report the host and the port separately. The host can be an IPv4 address, an
-/// IPv6 address or a name.
+/// Parses and resolves node addresses. Sentinels and servers report the host and the port separately. The host can be
+/// an IPv4 address, an IPv6 address or a name.
 /// </summary>
 internal static class NodeAddress
 {
@@ -44,10 +44,13 @@ internal static class NodeAddress
     };
 
     /// <summary>
-    /// Resolves a node to an IP address, through the tunnel if there is one. A connected socket exposes only its IP address, so this
-    /// address is needed to identify the node later.
+    /// Resolves a node to an IP address, through the tunnel if there is one. A connected socket exposes only its IP
+    /// address, so this address is needed to identify the node later.
     /// </summary>
-    public static async ValueTask<EndPoint?> ResolveAsync(EndPoint node, Tunnel? tunnel, CancellationToken cancellationToken)
+    public static async ValueTask<EndPoint?> ResolveAsync(
+        EndPoint node,
+        Tunnel? tunnel,
+        CancellationToken cancellationToken)
     {
         var target = node;
         if (tunnel is not null)
@@ -70,12 +73,14 @@ internal static class NodeAddress
             {
                 return await ResolveAsync(new DnsEndPoint(named.Host, named.Port), timeout.Token).ConfigureAwait(false);
             }
-            catch (Exception e) when (!cancellationToken.IsCancellationRequested && e is SocketException or OperationCanceledException)
+            catch (Exception e)
+                when (!cancellationToken.IsCancellationRequested && e is SocketException or OperationCanceledException)
             {
                 // The name may be valid only inside the nodes' own network.
                 return new IPEndPoint(named.Address, named.Port);
             }
         }
+
         if (node is not DnsEndPoint name)
         {
             return node;
@@ -87,10 +92,13 @@ internal static class NodeAddress
     }
 
     /// <summary>
-    /// Returns the first address that accepts a connection. If none does, returns the first address in the list. A server may listen on
-    /// only one of its addresses. For example, <c>localhost</c> is both ::1 and 127.0.0.1.
+    /// Returns the first address that accepts a connection. If none does, returns the first address in the list. A
+    /// server may listen on only one of its addresses. For example, <c>localhost</c> is both ::1 and 127.0.0.1.
     /// </summary>
-    internal static async Task<IPEndPoint> FindListeningAsync(IPAddress[] addresses, int port, CancellationToken cancellationToken)
+    internal static async Task<IPEndPoint> FindListeningAsync(
+        IPAddress[] addresses,
+        int port,
+        CancellationToken cancellationToken)
     {
         if (addresses.Length > 1)
         {
@@ -107,6 +115,7 @@ internal static class NodeAddress
                 }
             }
         }
+
         return new IPEndPoint(addresses[0], port);
     }
 
@@ -126,8 +135,8 @@ internal static class NodeAddress
 }
 
 /// <summary>
-/// The address of a node that also announces a host name. Clients connect to the name, and expect it in the node's certificate.
-/// Comparisons ignore the name, because other nodes report only the address.
+/// The address of a node that also announces a host name. Clients connect to the name, and expect it in the node's
+/// certificate. Comparisons ignore the name, because other nodes report only the address.
 /// </summary>
 internal sealed class NamedEndPoint(IPAddress address, int port, string host) : IPEndPoint(address, port)
 {

@@ -4,7 +4,9 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>The fields that a server or Sentinel reports about itself or about another node. Immutable.</summary>
-/// <remarks>A missing field causes an <see cref="IOException"/>, so that callers treat the node as unavailable.</remarks>
+/// <remarks>
+/// A missing field causes an <see cref="IOException"/>, so that callers treat the node as unavailable.
+/// </remarks>
 internal sealed class NodeFields
 {
     private readonly Dictionary<string, string> _fields = new(StringComparer.Ordinal);
@@ -24,7 +26,8 @@ internal sealed class NodeFields
     public EndPoint? Address => NodeAddress.Parse(Find("ip"), Find("port"));
 
     /// <summary>
-    /// Gets a primary's replicas, from fields such as <c>slave0:ip=127.0.0.1,port=6380,state=online,offset=1234,lag=0</c>.
+    /// Gets a primary's replicas, from fields such as
+    /// <c>slave0:ip=127.0.0.1,port=6380,state=online,offset=1234,lag=0</c>.
     /// </summary>
     public IEnumerable<NodeFields> Replicas => _fields
         .Where(entry => entry.Key.StartsWith("slave", StringComparison.Ordinal))
@@ -32,7 +35,8 @@ internal sealed class NodeFields
         .Select(entry => new NodeFields(Pairs(entry.Value.Split(','), '=')));
 
     /// <exception cref="IOException">The reply does not contain this field.</exception>
-    public string this[string name] => Find(name) ?? throw new IOException($"The node's reply does not contain '{name}'.");
+    public string this[string name]
+        => Find(name) ?? throw new IOException($"The node's reply does not contain '{name}'.");
 
     /// <summary>Parses a reply to <c>INFO</c>. Modules can repeat a field; only its first occurrence is used.</summary>
     public static NodeFields OfInfo(string info)
@@ -62,9 +66,12 @@ internal sealed class NodeFields
         => FindNumber(name) ?? throw new IOException($"The value of '{name}' in the node's reply is not a number.");
 
     /// <summary>Returns the value of a field; null if the field is missing or its value is not a number.</summary>
-    public long? FindNumber(string name) => long.TryParse(Find(name), CultureInfo.InvariantCulture, out var number) ? number : null;
+    public long? FindNumber(string name)
+        => long.TryParse(Find(name), CultureInfo.InvariantCulture, out var number) ? number : null;
 
-    /// <summary>Returns the value of a field in seconds; null if the field is missing or its value is not a valid duration.</summary>
+    /// <summary>
+    /// Returns the value of a field in seconds; null if the field is missing or its value is not a valid duration.
+    /// </summary>
     public TimeSpan? FindSeconds(string name)
     {
         const long MaxSeconds = long.MaxValue / TimeSpan.TicksPerSecond;

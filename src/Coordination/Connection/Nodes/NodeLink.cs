@@ -7,17 +7,19 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// The client for a single server or Sentinel. It connects when the first command is sent. After a failure, the next command
-/// reconnects. Safe for concurrent use.
+/// The client for a single server or Sentinel. It connects when the first command is sent. After a failure, the next
+/// command reconnects. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and role changes.
+/// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and
+/// role changes.
 /// </remarks>
 /// <param name="node">The node's own address, which its certificate must name.</param>
 /// <param name="reachedAt">The address to connect to; null to let the tunnel in the options choose it.</param>
 /// <param name="options">The credentials and TLS settings.</param>
 /// <param name="bound">The timeout for connecting and for each command.</param>
-internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound) : IAsyncDisposable
+internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound)
+    : IAsyncDisposable
 {
     private const int KeepAliveSeconds = 10;
 
@@ -36,17 +38,20 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     public string Name { get; } = EndPointCollection.ToString(node);
 
     /// <summary>
-    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials. Returns null if the
-    /// connection succeeds, the node is unavailable, or the call is cancelled.
+    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials.
+    /// Returns null if the connection succeeds, the node is unavailable, or the call is cancelled.
     /// </summary>
     /// <remarks>
-    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt failed, and the server
-    /// may not have been running at that time.
+    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt
+    /// failed, and the server may not have been running at that time.
     /// </remarks>
     /// <param name="options">The connection options, including the tunnel that maps addresses.</param>
     /// <param name="node">The node's own address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<Exception?> DiagnoseAsync(ConfigurationOptions options, EndPoint node, CancellationToken cancellationToken)
+    public static async Task<Exception?> DiagnoseAsync(
+        ConfigurationOptions options,
+        EndPoint node,
+        CancellationToken cancellationToken)
     {
         var link = new NodeLink(node, reachedAt: null, options, s_diagnosisTimeout);
         await using var linkScope = link.ConfigureAwait(false);
@@ -75,13 +80,15 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     }
 
     /// <summary>
-    /// Sends commands and returns their replies. Never sends a command twice: if the connection was lost, this call fails, and the next
-    /// call reconnects.
+    /// Sends commands and returns their replies. Never sends a command twice: if the connection was lost, this call
+    /// fails, and the next call reconnects.
     /// </summary>
     /// <exception cref="RedisServerException">The node replied to a command with an error.</exception>
     /// <exception cref="IOException">The node cannot be reached.</exception>
     /// <exception cref="TimeoutException">The node did not reply in time.</exception>
-    public async Task<IReadOnlyList<object?>> PipelineAsync(CancellationToken cancellationToken, params object[][] commands)
+    public async Task<IReadOnlyList<object?>> PipelineAsync(
+        CancellationToken cancellationToken,
+        params object[][] commands)
     {
         await _commandLock.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
@@ -100,7 +107,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
     }
 
-    /// <summary>Sends commands and returns their replies. Returns null if the node is unavailable or replies with an error.</summary>
+    /// <summary>
+    /// Sends commands and returns their replies. Returns null if the node is unavailable or replies with an error.
+    /// </summary>
     public async Task<IReadOnlyList<object?>?> TryAsync(CancellationToken cancellationToken, params object[][] commands)
     {
         try
@@ -114,8 +123,8 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     }
 
     /// <summary>
-    /// Opens a separate connection, for exchanges that are more than a command and its reply, such as replication. The caller must
-    /// dispose the stream.
+    /// Opens a separate connection, for exchanges that are more than a command and its reply, such as replication. The
+    /// caller must dispose the stream.
     /// </summary>
     /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<RespStream> OpenAsync(CancellationToken cancellationToken)
@@ -145,7 +154,10 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         var isInHandshake = false;
         try
         {
-            var address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false)
+            var address = await NodeAddress.ResolveAsync(
+                reachedAt ?? node,
+                tunnel,
+                deadline.Token).ConfigureAwait(false)
                 ?? node;
             _address = address;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
@@ -170,7 +182,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         catch (Exception e)
         {
             socket.Dispose();
-            if (isInHandshake && !cancellationToken.IsCancellationRequested && ExplainHandshake(e, timeout) is { } cause)
+            if (isInHandshake
+                && !cancellationToken.IsCancellationRequested
+                && ExplainHandshake(e, timeout) is { } cause)
             {
                 throw new TlsMismatchException(_address, cause, e);
             }
@@ -198,7 +212,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
 
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has restarted.
+
+        // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has
+        // restarted.
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, KeepAliveSeconds);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, KeepAliveSeconds);
@@ -211,6 +227,7 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         {
             return;
         }
+
         try
         {
             object[] login = options.User is { Length: > 0 } user
@@ -220,7 +237,8 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
         catch (RedisServerException rejection)
         {
-            // Many Sentinels have no password. They reject every password, but accept commands. A server rejects this command.
+            // Many Sentinels have no password. They reject every password, but accept commands. A server rejects this
+            // command.
             try
             {
                 await ExchangeAsync(stream, [["SENTINEL", "MYID"]], cancellationToken).ConfigureAwait(false);
@@ -234,8 +252,13 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         static string Utf8(string text) => RespStream.Bytes.GetString(Encoding.UTF8.GetBytes(text));
     }
 
-    /// <summary>Sends all commands and reads all replies. If any of the replies is an error, throws the first one.</summary>
-    private async Task<object?[]> ExchangeAsync(RespStream stream, object[][] commands, CancellationToken cancellationToken)
+    /// <summary>
+    /// Sends all commands and reads all replies. If any of the replies is an error, throws the first one.
+    /// </summary>
+    private async Task<object?[]> ExchangeAsync(
+        RespStream stream,
+        object[][] commands,
+        CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(bound);
@@ -263,7 +286,9 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     {
         OperationCanceledException when cancellationToken.IsCancellationRequested => e,
         OperationCanceledException =>
-            new TimeoutException($"{EndPointCollection.ToString(_address)} did not answer within {timeout.TotalMilliseconds:0} ms.", e),
+            new TimeoutException(
+                $"{EndPointCollection.ToString(_address)} did not answer within {timeout.TotalMilliseconds:0} ms.",
+                e),
         SocketException or ObjectDisposedException or AuthenticationException =>
             new IOException($"{EndPointCollection.ToString(_address)}: {e.Message}", e),
         _ => e,

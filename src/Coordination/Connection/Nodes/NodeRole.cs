@@ -2,7 +2,9 @@ using System.Net;
 
 namespace AspireRedis.Coordination.Connection;
 
-/// <summary>A server's reply to <c>ROLE</c>. Unlike <see cref="ReplicationInfo"/>, it is cheap to poll. Immutable.</summary>
+/// <summary>
+/// A server's reply to <c>ROLE</c>. Unlike <see cref="ReplicationInfo"/>, it is cheap to poll. Immutable.
+/// </summary>
 /// <param name="IsPrimary">Whether the server is a primary.</param>
 /// <param name="IsLinked">Whether a replica is connected to its primary and in sync; false for a primary.</param>
 /// <param name="Offset">The replication offset.</param>

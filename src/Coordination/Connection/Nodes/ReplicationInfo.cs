@@ -3,8 +3,8 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Describes the replication state of a server (<c>INFO replication</c>). Two replication IDs identify the server's history:
-/// <see cref="SecondId"/> before <see cref="SecondOffset"/>, and <see cref="Id"/> from there on. Immutable.
+/// Describes the replication state of a server (<c>INFO replication</c>). Two replication IDs identify the server's
+/// history: <see cref="SecondId"/> before <see cref="SecondOffset"/>, and <see cref="Id"/> from there on. Immutable.
 /// </summary>
 /// <param name="IsPrimary">Whether the server is a primary.</param>
 /// <param name="Primary">The server that a replica replicates from; null for a primary.</param>
@@ -12,11 +12,21 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Id">The replication ID.</param>
 /// <param name="SecondId">The previous replication ID.</param>
 /// <param name="Offset">The offset of the last byte that the server has.</param>
-/// <param name="SecondOffset">The offset at which the history of <paramref name="SecondId"/> ends; negative if there is none.</param>
+/// <param name="SecondOffset">
+/// The offset at which the history of <paramref name="SecondId"/> ends; negative if there is none.
+/// </param>
 /// <param name="Replicas">The connected replicas.</param>
 /// <param name="SilentFor">The time since a replica last received data from its primary; null if unknown.</param>
-internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool IsLinked, string Id, string SecondId, long Offset,
-    long SecondOffset, IReadOnlyList<ReplicaInfo> Replicas, TimeSpan? SilentFor)
+internal sealed record ReplicationInfo(
+    bool IsPrimary,
+    EndPoint? Primary,
+    bool IsLinked,
+    string Id,
+    string SecondId,
+    long Offset,
+    long SecondOffset,
+    IReadOnlyList<ReplicaInfo> Replicas,
+    TimeSpan? SilentFor)
 {
     /// <summary>Gets the replicas that are in sync.</summary>
     public IReadOnlyList<ReplicaInfo> InSync { get; } = [.. Replicas.Where(replica => replica.IsOnline)];
@@ -33,15 +43,18 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
         return Parse((string)reply!);
     }
 
-    /// <summary>Parses a reply to <c>INFO</c>. Missing fields get neutral values, because managed services leave out many.</summary>
+    /// <summary>
+    /// Parses a reply to <c>INFO</c>. Missing fields get neutral values, because managed services leave out many.
+    /// </summary>
     public static ReplicationInfo Parse(string text) => Parse(NodeFields.OfInfo(text));
 
     /// <inheritdoc cref="Parse(string)"/>
     public static ReplicationInfo Parse(NodeFields info)
     {
         var isPrimary = info.Find("role") is null or "master";
-        // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the offset of its
-        // backlog.
+
+        // slave_repl_offset is the replica's own offset. Until the replica has caught up, its master_repl_offset is the
+        // offset of its backlog.
         var offset = info.FindNumber("slave_repl_offset") ?? info.FindNumber("master_repl_offset") ?? 0;
         var primary = isPrimary ? null : NodeAddress.Parse(info.Find("master_host"), info.Find("master_port"));
 
@@ -62,8 +75,8 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
     }
 
     /// <summary>
-    /// Returns the first offset at which the histories of two servers may differ, and the replication ID of their common history. Returns
-    /// null if they have no known history in common.
+    /// Returns the first offset at which the histories of two servers may differ, and the replication ID of their
+    /// common history. Returns null if they have no known history in common.
     /// </summary>
     public static (string Id, long Offset)? Common(ReplicationInfo one, ReplicationInfo other)
     {
@@ -79,6 +92,7 @@ internal sealed record ReplicationInfo(bool IsPrimary, EndPoint? Primary, bool I
                 }
             }
         }
+
         return best;
     }
 

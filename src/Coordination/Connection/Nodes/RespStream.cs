@@ -5,12 +5,14 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Reads and writes the Redis protocol (RESP2). It also counts the bytes that it reads, because replication offsets are measured in bytes.
-/// Each character in a string represents one byte. Not safe for concurrent use.
+/// Reads and writes the Redis protocol (RESP2). It also counts the bytes that it reads, because replication offsets are
+/// measured in bytes. Each character in a string represents one byte. Not safe for concurrent use.
 /// </summary>
 internal sealed class RespStream(Stream stream) : IAsyncDisposable
 {
-    /// <summary>The maximum nesting depth of arrays. Redis never nests them this deeply, and each level uses stack space.</summary>
+    /// <summary>
+    /// The maximum nesting depth of arrays. Redis never nests them this deeply, and each level uses stack space.
+    /// </summary>
     private const int MaxDepth = 32;
 
     /// <summary>The maximum line length in bytes. Script errors can be long.</summary>
@@ -25,7 +27,9 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
 
     public static Encoding Bytes => Encoding.Latin1;
 
-    /// <summary>Sends commands in a single write. If this process is killed, the server receives either all of them or none.</summary>
+    /// <summary>
+    /// Sends commands in a single write. If this process is killed, the server receives either all of them or none.
+    /// </summary>
     public async Task WriteAsync(CancellationToken cancellationToken, params object[][] commands)
     {
         var request = new StringBuilder();
@@ -38,6 +42,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
                 request.Append(CultureInfo.InvariantCulture, $"${text.Length}\r\n{text}\r\n");
             }
         }
+
         await stream.WriteAsync(Bytes.GetBytes(request.ToString()), cancellationToken).ConfigureAwait(false);
     }
 
@@ -54,6 +59,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
             // Append-only files can contain comment lines, such as timestamps.
             line = await ReadLineAsync(cancellationToken).ConfigureAwait(false);
         }
+
         var rest = line[1..];
         switch (line[0])
         {
@@ -72,7 +78,9 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         }
     }
 
-    /// <summary>Reads several replies. If any of them is an error, still reads the others, and then throws the first error.</summary>
+    /// <summary>
+    /// Reads several replies. If any of them is an error, still reads the others, and then throws the first error.
+    /// </summary>
     public async Task<object?[]> ReadItemsAsync(int count, int depth, CancellationToken cancellationToken)
     {
         // Do not preallocate the list, because the announced count can be wrong.
@@ -89,6 +97,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
                 error ??= e;
             }
         }
+
         if (error is not null)
         {
             throw error;
@@ -129,6 +138,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         {
             await FillAsync(cancellationToken).ConfigureAwait(false);
         }
+
         var part = _buffer.AsMemory(_start, (int)Math.Min(atMost, _end - _start));
         _start += part.Length;
         Position += part.Length;
@@ -161,6 +171,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         {
             await FillAsync(cancellationToken).ConfigureAwait(false);
         }
+
         Position++;
         return _buffer[_start++];
     }

@@ -6,12 +6,14 @@ using System.Security.Cryptography.X509Certificates;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Explains why a TLS handshake failed and how to fix it. The original exceptions use protocol terms that few users know.
+/// Explains why a TLS handshake failed and how to fix it. The original exceptions use protocol terms that few users
+/// know.
 /// </summary>
 internal static class TlsFailure
 {
     private const string Untrusted =
-        "the server's certificate is from an authority that is not trusted; set sslCaFile to the certificate file of a trusted authority";
+        "the server's certificate is from an authority that is not trusted; set sslCaFile to the certificate file of "
+        + "a trusted authority";
 
     // Only the exception's message contains the cause. Each entry maps a part of such a message to an explanation.
     private static readonly (string Word, string Cause)[] s_causes =
@@ -26,9 +28,12 @@ internal static class TlsFailure
         ("corrupted frame", "the server's answer is not a TLS handshake; it may use plain text on this port"),
     ];
 
-    /// <summary>Accepts a valid certificate. If the certificate is invalid, throws an exception that lists the errors.</summary>
+    /// <summary>
+    /// Accepts a valid certificate. If the certificate is invalid, throws an exception that lists the errors.
+    /// </summary>
     /// <remarks>
-    /// While the options have this callback, StackExchange.Redis does not trust the additional authority in <c>SERedis_IssuerCertPath</c>.
+    /// While the options have this callback, StackExchange.Redis does not trust the additional authority in
+    /// <c>SERedis_IssuerCertPath</c>.
     /// </remarks>
     /// <exception cref="AuthenticationException">The certificate is invalid.</exception>
     public static bool Verify(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
@@ -48,8 +53,8 @@ internal static class TlsFailure
     {
         for (var e = exception; e is not null; e = e.InnerException)
         {
-            // With TLS 1.3, the server rejects the client's certificate only after the handshake. Only an OpenSSL exception then contains
-            // the reason.
+            // With TLS 1.3, the server rejects the client's certificate only after the handshake. Only an OpenSSL
+            // exception then contains the reason.
             if (e is not (AuthenticationException or IOException or CryptographicException))
             {
                 continue;
@@ -68,6 +73,7 @@ internal static class TlsFailure
                 return e.Message;
             }
         }
+
         return null;
     }
 }

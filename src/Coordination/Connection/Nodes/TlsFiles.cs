@@ -6,15 +6,21 @@ using System.Security.Cryptography.X509Certificates;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// A client's certificate files, in PEM format. They are read for each connection, so a replaced file takes effect with the next one.
-/// Immutable and safe for concurrent use.
+/// A client's certificate files, in PEM format. They are read for each connection, so a replaced file takes effect with
+/// the next one. Immutable and safe for concurrent use.
 /// </summary>
-/// <param name="Ca">The file with the certificate authorities to trust instead of the machine's; null to trust the machine's.</param>
-/// <param name="Certificate">The file with the client's certificate, for servers that require one; null for none.</param>
+/// <param name="Ca">
+/// The file with the certificate authorities to trust instead of the machine's; null to trust the machine's.
+/// </param>
+/// <param name="Certificate">
+/// The file with the client's certificate, for servers that require one; null for none.
+/// </param>
 /// <param name="Key">The file with the private key; null if the certificate file contains the key too.</param>
 internal sealed record TlsFiles(string? Ca, string? Certificate = null, string? Key = null)
 {
-    /// <summary>Returns the TLS settings for a connection to a server whose certificate must name <paramref name="host"/>.</summary>
+    /// <summary>
+    /// Returns the TLS settings for a connection to a server whose certificate must name <paramref name="host"/>.
+    /// </summary>
     /// <exception cref="AuthenticationException">A file cannot be read. The message names the file.</exception>
     public SslClientAuthenticationOptions OptionsFor(string host)
     {
@@ -30,11 +36,13 @@ internal sealed record TlsFiles(string? Ca, string? Certificate = null, string? 
             };
             options.CertificateChainPolicy.CustomTrustStore.AddRange(Read(Ca, ReadAuthorities));
         }
+
         if (Certificate is not null)
         {
             options.ClientCertificateContext = Read(Certificate, path =>
                 SslStreamCertificateContext.Create(ReadCertificate(path), additionalCertificates: null, offline: true));
         }
+
         return options;
     }
 

@@ -7,31 +7,35 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new primary after a
-/// failover. Without Sentinels, it does nothing.
+/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new
+/// primary after a failover. Without Sentinels, it does nothing.
 /// </summary>
 /// <remarks>
-/// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because messages can be lost. The
-/// configured addresses are only a starting point: <see cref="SentinelRoster"/> learns the others from the Sentinels' reports.
+/// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because
+/// messages can be lost. The configured addresses are only a starting point: <see cref="SentinelRoster"/> learns the
+/// others from the Sentinels' reports.
 /// <para>
-/// The follower switches to another primary if a Sentinel reports it with a newer configuration epoch. Sentinels that were set up again
-/// start with low epochs. Therefore, after ten seconds without a change, the follower also accepts the primary that a majority of the
-/// Sentinels reports. In both cases, the node itself must confirm that it is a primary.
+/// The follower switches to another primary if a Sentinel reports it with a newer configuration epoch. Sentinels that
+/// were set up again start with low epochs. Therefore, after ten seconds without a change, the follower also accepts
+/// the primary that a majority of the Sentinels reports. In both cases, the node itself must confirm that it is a
+/// primary.
 /// </para>
 /// <para>
 /// A Sentinel can take up to a second to notice that a promotion has succeeded; see
-/// https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/. To react faster, the follower asks the replica for its role
-/// every 10 ms.
+/// https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/. To react faster, the follower asks the
+/// replica for its role every 10 ms.
 /// </para>
 /// <para>
-/// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could otherwise accept writes
-/// that are lost later.
+/// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could
+/// otherwise accept writes that are lost later.
 /// </para>
 /// Safe for concurrent use. The follower opens no connections until an attached client tries to connect.
 /// </remarks>
 internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 {
-    /// <summary>The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.</summary>
+    /// <summary>
+    /// The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.
+    /// </summary>
     internal const string SwitchoverKey = "redis:switchover";
 
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
@@ -81,20 +85,23 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     public string? Refusal => Route.Primary is null ? _refusal : null;
 
     /// <summary>
-    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left unchanged.
+    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left
+    /// unchanged.
     /// </summary>
     /// <remarks>
-    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client keeps its unsent
-    /// commands. It sends them to the new primary, unless they time out first.
+    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client
+    /// keeps its unsent commands. It sends them to the new primary, unless they time out first.
     /// </remarks>
     /// <exception cref="InvalidOperationException">This instance already follows another service.</exception>
     public void Attach(ConfigurationOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
+
         if (options.Tunnel is PrimaryTunnel || string.IsNullOrEmpty(options.ServiceName))
         {
             return;
         }
+
         lock (_lock)
         {
             if (_options is null)
@@ -107,9 +114,11 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             else if (_service != options.ServiceName)
             {
                 throw new InvalidOperationException(
-                    $"This instance already follows the service '{_service}', so it cannot follow '{options.ServiceName}'.");
+                    $"This instance already follows the service '{_service}', "
+                    + $"so it cannot follow '{options.ServiceName}'.");
             }
         }
+
         _tunnel!.ApplyTo(options, options.ServiceName);
     }
 
@@ -158,9 +167,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 
     /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
     /// <remarks>
-    /// When a region becomes active, its Sentinels restart with low epochs, and all clients reconnect. A client that last saw the primary
-    /// as a replica would otherwise refuse to send writes to it. When a region stops being active, the dedicated connections are closed,
-    /// which ends blocked reads.
+    /// When a region becomes active, its Sentinels restart with low epochs, and all clients reconnect. A client that
+    /// last saw the primary as a replica would otherwise refuse to send writes to it. When a region stops being active,
+    /// the dedicated connections are closed, which ends blocked reads.
     /// </remarks>
     /// <param name="isActive">true if the region becomes active; false if it stops being active.</param>
     /// <param name="active">The region's primary; null to wait until the Sentinels report it.</param>
@@ -173,6 +182,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 _epoch = -1;
             }
         }
+
         _isStandby = !isActive;
         if (!isActive)
         {
@@ -197,6 +207,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             // No client has been attached yet.
             return;
         }
+
         try
         {
             var probe = ProbeOf(active);
@@ -208,7 +219,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
         {
-            _logger.LogDebug(e, "Could not query {Node}. The Sentinels' reports will determine the primary.",
+            _logger.LogDebug(
+                e,
+                "Could not query {Node}. The Sentinels' reports will determine the primary.",
                 EndPointCollection.ToString(active));
         }
     }
@@ -263,8 +276,11 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             _promotable.RemoveSentinel(id);
             _logger.LogInformation(
-                "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. It is no longer counted.", id);
+                "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. "
+                + "It is no longer counted.",
+                id);
         }
+
         foreach (var (node, announcedAt) in _announced)
         {
             if (Route.Clock.GetElapsedTime(announcedAt) > SentinelRoster.AbsenceTimeout)
@@ -314,10 +330,12 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             return;
         }
+
         if (words[0] == "master" || channel is "+switch-master" or "+promoted-slave" or "+selected-slave")
         {
             Route.Observer.OnSentinelMessage(monitor.Node, channel);
         }
+
         switch (channel)
         {
             case "+selected-slave" or "+failover-state-wait-promotion" when words.Length > 3:
@@ -333,7 +351,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                     _announced[other] = Route.Clock.GetTimestamp();
                 }
                 break;
-            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the next poll.
+
+            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the
+            // next poll.
             case "+slave":
             case "-sdown" when words[0] == "slave":
             // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
@@ -343,13 +363,16 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    /// <summary>Polls the role of a replica that is being promoted, and follows the replica once it is a primary.</summary>
+    /// <summary>
+    /// Polls the role of a replica that is being promoted, and follows the replica once it is a primary.
+    /// </summary>
     private async Task WatchPromotionAsync(EndPoint candidate)
     {
         if (!_watchedPromotions.TryAdd(candidate, true))
         {
             return;
         }
+
         var start = Route.Clock.GetTimestamp();
         var probe = ProbeOf(candidate);
         await using var probeScope = probe.ConfigureAwait(false);
@@ -371,6 +394,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     // A replica closes all connections when it is promoted. The next attempt reconnects.
                 }
+
                 await Task.Delay(s_promotionPollInterval, Route.Clock, _watching.Stopping).ConfigureAwait(false);
             }
         }
@@ -404,8 +428,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     }
 
     /// <summary>
-    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
-    /// is known, the check is unnecessary, because a TLS connection has succeeded.
+    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await
+    /// it. Once a primary is known, the check is unnecessary, because a TLS connection has succeeded.
     /// </summary>
     private async Task FindTlsMismatchAsync(EndPoint node)
     {
@@ -414,7 +438,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             return;
         }
 
-        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
+        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have
+        // different ones.
         var error = await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping).ConfigureAwait(false);
         if (error is TlsMismatchException && Route.Primary is null)
         {
@@ -433,13 +458,17 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, "
                 + "see docs/security.md";
         }
+
         _refusal = text;
         var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;
         _refusedBy[node] = text;
         if (isNew)
         {
             // This error is expected in a standby region, because its Sentinels monitor no primary.
-            _logger.Log(_isStandby ? LogLevel.Debug : LogLevel.Error, "Could not determine the primary: {Refusal}.", text);
+            _logger.Log(
+                _isStandby ? LogLevel.Debug : LogLevel.Error,
+                "Could not determine the primary: {Refusal}.",
+                text);
         }
     }
 
@@ -451,12 +480,15 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 _epoch = Math.Max(_epoch, view.Epoch);
             }
+
             return;
         }
+
         if (!ShouldFollow(view, out var force))
         {
             return;
         }
+
         try
         {
             var probe = ProbeOf(view.Primary);
@@ -477,14 +509,19 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 _ = FindTlsMismatchAsync(view.Primary);
             }
-            _logger.LogDebug(e, "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
+
+            _logger.LogDebug(
+                e,
+                "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
                 EndPointCollection.ToString(view.Primary));
         }
     }
 
     /// <summary>Returns true if the follower should switch to the primary that a Sentinel reports.</summary>
     /// <param name="view">The Sentinel's report.</param>
-    /// <param name="force">true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.</param>
+    /// <param name="force">
+    /// true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.
+    /// </param>
     private bool ShouldFollow(SentinelView view, out bool force)
     {
         force = false;
@@ -493,15 +530,18 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             if (Route.Primary is null)
             {
-                // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and has outdated data.
+                // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and
+                // has outdated data.
                 var hasMajority = views.Count > _options!.EndPoints.Count / 2;
                 var hasWaited = Route.Clock.GetElapsedTime(_startedAt) > s_pollInterval;
                 return (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
             }
+
             if (view.Epoch > _epoch)
             {
                 return true;
             }
+
             var hasSettled = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _startedAt)) > s_settlePeriod;
             var agreeing = views.Count(other => other.Primary.Equals(view.Primary));
             force = hasSettled && agreeing >= _roster.Majority;
@@ -526,7 +566,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     /// <summary>Switches to another primary.</summary>
     /// <param name="node">The node, which has confirmed that it is a primary.</param>
     /// <param name="probe">A connection to the node.</param>
-    /// <param name="epoch">The configuration epoch; null if the node was just promoted and its epoch is not known yet.</param>
+    /// <param name="epoch">
+    /// The configuration epoch; null if the node was just promoted and its epoch is not known yet.
+    /// </param>
     /// <param name="force">true to switch even if the epoch is not newer.</param>
     private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
     {
@@ -541,12 +583,15 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                     _epoch = Math.Max(_epoch, epoch ?? -1);
                     return;
                 }
+
                 if (epoch <= _epoch && !force)
                 {
                     return;
                 }
+
                 _epoch = epoch ?? _epoch;
             }
+
             if (former is null)
             {
                 Route.Follow(node, planned: false);
@@ -555,7 +600,9 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false);
+
+            var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey)
+                .ConfigureAwait(false);
             var planned = switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);

@@ -3,16 +3,16 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Counts the replicas that the Sentinels could promote if the primary failed. All of them must acknowledge a durable write. Safe for
-/// concurrent use.
+/// Counts the replicas that the Sentinels could promote if the primary failed. All of them must acknowledge a durable
+/// write. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// If fewer acknowledgements were enough, a write could be lost. While one replica is being promoted, another may still replicate from the
-/// old primary. It could then acknowledge a write that the new primary lacks.
+/// If fewer acknowledgements were enough, a write could be lost. While one replica is being promoted, another may still
+/// replicate from the old primary. It could then acknowledge a write that the new primary lacks.
 /// <para>
-/// Sentinels do not promote a replica that they consider down. After a replica fails, writes therefore wait for it only until the
-/// Sentinels notice the failure. Sentinels also never promote a replica with <c>replica-priority 0</c>. Set this before you restart a
-/// replica, so that no write waits for it.
+/// Sentinels do not promote a replica that they consider down. After a replica fails, writes therefore wait for it only
+/// until the Sentinels notice the failure. Sentinels also never promote a replica with <c>replica-priority 0</c>. Set
+/// this before you restart a replica, so that no write waits for it.
 /// </para>
 /// </remarks>
 internal sealed class PromotableReplicas(TimeProvider clock)
@@ -32,17 +32,20 @@ internal sealed class PromotableReplicas(TimeProvider clock)
             var replicas = view.Replicas;
             if (view.Flags != "master")
             {
-                // A failover may be imminent. An excluded replica may have become promotable without this Sentinel noticing.
+                // A failover may be imminent. An excluded replica may have become promotable without this Sentinel
+                // noticing.
                 replicas = [.. replicas.Select(replica => replica with { IsExcluded = false })];
                 if (_reports.TryGetValue(key, out var before))
                 {
-                    // A Sentinel that considers the primary down may also be wrong about a replica that it considers down. That replica
-                    // could still be promoted, so the previous report counts too. If both reports agree on a replica, keep the older
-                    // entry, which is less likely to exclude the replica.
+                    // A Sentinel that considers the primary down may also be wrong about a replica that it considers
+                    // down. That replica could still be promoted, so the previous report counts too. If both reports
+                    // agree on a replica, keep the older entry, which is less likely to exclude the replica.
                     var combined = before.Replicas.Where(replica => !replica.IsExcluded).Concat(replicas);
-                    replicas = [.. combined.DistinctBy(replica => (replica.Name, replica.IsInSync, replica.IsOutOfSync))];
+                    replicas = [.. combined.DistinctBy(
+                        replica => (replica.Name, replica.IsInSync, replica.IsOutOfSync))];
                 }
             }
+
             _reports[key] = new Report(replicas, clock.GetTimestamp());
             _version++;
         }
@@ -52,21 +55,24 @@ internal sealed class PromotableReplicas(TimeProvider clock)
     public void RemoveSentinel(string sentinel) => RemoveReports(key => key.Sentinel == sentinel);
 
     /// <summary>
-    /// Removes old reports about a node that has become the primary again. The replicas in these reports may not have reconnected to the
-    /// node yet.
+    /// Removes old reports about a node that has become the primary again. The replicas in these reports may not have
+    /// reconnected to the node yet.
     /// </summary>
     public void Reset(EndPoint primary) => RemoveReports(key => key.Primary.Equals(primary));
 
     /// <summary>Returns how many replicas could be promoted.</summary>
     /// <remarks>
-    /// A replica counts if a Sentinel reports that it is in sync. It also counts if it was seen replicating from the primary, unless a
-    /// Sentinel has since found it disconnected. The count is 0 if no Sentinel has reported on this primary.
+    /// A replica counts if a Sentinel reports that it is in sync. It also counts if it was seen replicating from the
+    /// primary, unless a Sentinel has since found it disconnected. The count is 0 if no Sentinel has reported on this
+    /// primary.
     /// </remarks>
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="followers">
     /// The replicas that were seen replicating from the primary, each with the time of the last observation.
     /// </param>
-    /// <param name="majority">The majority of the Sentinels. If this many reports are recent, older reports are ignored.</param>
+    /// <param name="majority">
+    /// The majority of the Sentinels. If this many reports are recent, older reports are ignored.
+    /// </param>
     public PromotableCount Of(EndPoint primary, IReadOnlyDictionary<string, long> followers, int majority)
     {
         lock (_lock)
@@ -95,7 +101,8 @@ internal sealed class PromotableReplicas(TimeProvider clock)
                 .Select(replica => replica.Name)
                 .Except(listed.Select(replica => replica.Name));
 
-            var isComplete = listed.TrueForAll(replica => counted.Contains(replica.Name) && followers.ContainsKey(replica.Name));
+            var isComplete = listed.TrueForAll(
+                replica => counted.Contains(replica.Name) && followers.ContainsKey(replica.Name));
             return new PromotableCount(counted.Count, isComplete, validUntil, majority, _version, [.. excluded]);
         }
     }

@@ -20,7 +20,11 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     /// <param name="clock">The clock for the time of reports.</param>
     /// <param name="onMessage">Receives the channel and the text of each message; null to receive no messages.</param>
     public SentinelMonitor(
-        ConfigurationOptions options, EndPoint node, string service, TimeProvider clock, Action<SentinelMonitor, string, string>? onMessage)
+        ConfigurationOptions options,
+        EndPoint node,
+        string service,
+        TimeProvider clock,
+        Action<SentinelMonitor, string, string>? onMessage)
     {
         var own = options.Clone();
         CurrentCredentials.UseForSentinel(own);
@@ -38,7 +42,9 @@ internal sealed class SentinelMonitor : IAsyncDisposable
     /// <summary>Gets the Sentinel's last report; null if the last request failed.</summary>
     public SentinelView? View { get; private set; }
 
-    /// <summary>Gets the error reply to the last request, for example because a permission is missing; null if there was none.</summary>
+    /// <summary>
+    /// Gets the error reply to the last request, for example because a permission is missing; null if there was none.
+    /// </summary>
     public RedisServerException? Refusal { get; private set; }
 
     /// <summary>Requests a new report. Returns null if the Sentinel does not answer or monitors no primary.</summary>
@@ -54,6 +60,7 @@ internal sealed class SentinelMonitor : IAsyncDisposable
             View = null;
             Refusal = e as RedisServerException;
         }
+
         return View;
     }
 
@@ -63,9 +70,16 @@ internal sealed class SentinelMonitor : IAsyncDisposable
         await Link.DisposeAsync().ConfigureAwait(false);
     }
 
-    /// <remarks>Failures are ignored. <see cref="RefreshAsync"/> reports them, and its reports replace the missed messages.</remarks>
+    /// <remarks>
+    /// Failures are ignored. <see cref="RefreshAsync"/> reports them, and its reports replace the missed messages.
+    /// </remarks>
     private Task ListenAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
-        => Loop.KeepRunningAsync(s_reconnectDelay, _clock, () => ReceiveAsync(onMessage, stopping), static _ => { }, stopping);
+        => Loop.KeepRunningAsync(
+            s_reconnectDelay,
+            _clock,
+            () => ReceiveAsync(onMessage, stopping),
+            static _ => { },
+            stopping);
 
     private async Task ReceiveAsync(Action<SentinelMonitor, string, string> onMessage, CancellationToken stopping)
     {

@@ -3,18 +3,19 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Tracks which Sentinels belong to a deployment. A Sentinel counts if it answers, or if the others list it, because it may be unreachable
-/// only from this process. After <c>SENTINEL RESET</c>, the others no longer list a removed Sentinel, and it soon stops counting.
+/// Tracks which Sentinels belong to a deployment. A Sentinel counts if it answers, or if the others list it, because it
+/// may be unreachable only from this process. After <c>SENTINEL RESET</c>, the others no longer list a removed
+/// Sentinel, and it soon stops counting.
 /// </summary>
 /// <remarks>
-/// Sentinels are identified by ID. A Sentinel can have several addresses, and an address can later belong to another Sentinel. <see
-/// cref="Majority"/> can be read from any thread. The other members are not safe for concurrent use.
+/// Sentinels are identified by ID. A Sentinel can have several addresses, and an address can later belong to another
+/// Sentinel. <see cref="Majority"/> can be read from any thread. The other members are not safe for concurrent use.
 /// </remarks>
 internal sealed class SentinelRoster
 {
     /// <summary>
-    /// The time after which a Sentinel that neither answers nor is listed stops counting. After a reset, Sentinels need about two seconds
-    /// to find each other again, and must still count during that time.
+    /// The time after which a Sentinel that neither answers nor is listed stops counting. After a reset, Sentinels need
+    /// about two seconds to find each other again, and must still count during that time.
     /// </summary>
     public static readonly TimeSpan AbsenceTimeout = TimeSpan.FromSeconds(10);
 
@@ -28,7 +29,8 @@ internal sealed class SentinelRoster
     public int Majority => _majority;
 
     /// <summary>Gets the addresses of the Sentinels that did not answer.</summary>
-    public IEnumerable<EndPoint> Unreachable => _known.Values.Where(entry => !entry.Answers).SelectMany(entry => entry.EndPoints);
+    public IEnumerable<EndPoint> Unreachable
+        => _known.Values.Where(entry => !entry.Answers).SelectMany(entry => entry.EndPoints);
 
     /// <summary>Returns true if the address may belong to one of the deployment's Sentinels.</summary>
     public bool IsKnown(EndPoint node) => _known.Values.Any(entry => entry.EndPoints.Contains(node));
@@ -44,6 +46,7 @@ internal sealed class SentinelRoster
             // No Sentinel answered. The cause may be this process's own network, so keep the list unchanged.
             return [];
         }
+
         var views = answers
             .Select(answer => answer.View)
             .DistinctBy(view => view.Id)
@@ -52,7 +55,8 @@ internal sealed class SentinelRoster
         var listed = ApplyListings(views);
         var removed = RemoveAbsent(listed, now);
 
-        // The majority is never below the quorum, because a Sentinel that has lost its configuration file knows no other Sentinels.
+        // The majority is never below the quorum, because a Sentinel that has lost its configuration file knows no
+        // other Sentinels.
         _majority = Math.Max((_known.Count / 2) + 1, views.Max(view => view.Quorum));
         return removed;
     }
@@ -67,10 +71,12 @@ internal sealed class SentinelRoster
                 former.EndPoints.Remove(at);
             }
         }
+
         foreach (var entry in _known.Values)
         {
             entry.Answers = false;
         }
+
         foreach (var (at, view) in answers)
         {
             var entry = GetOrAdd(view.Id);
@@ -82,8 +88,8 @@ internal sealed class SentinelRoster
     /// <summary>Adds the Sentinels that the others list, and returns their IDs.</summary>
     private HashSet<string> ApplyListings(List<SentinelView> views)
     {
-        // A Sentinel is listed if at least half of the answering Sentinels know it. Counting one too many is safer than counting one too
-        // few.
+        // A Sentinel is listed if at least half of the answering Sentinels know it. Counting one too many is safer than
+        // counting one too few.
         var listings = views
             .SelectMany(view => view.Others.DistinctBy(other => other.Id))
             .GroupBy(other => other.Id, other => other.Node, StringComparer.Ordinal)
@@ -129,6 +135,7 @@ internal sealed class SentinelRoster
             entry = new Entry();
             _known[id] = entry;
         }
+
         return entry;
     }
 

@@ -4,7 +4,9 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>One Sentinel's report about the primary.</summary>
-/// <param name="Id">The Sentinel's ID. A Sentinel can have several addresses, so an address does not identify it.</param>
+/// <param name="Id">
+/// The Sentinel's ID. A Sentinel can have several addresses, so an address does not identify it.
+/// </param>
 /// <param name="Primary">The address of the primary. During a failover, this is already the promoted replica.</param>
 /// <param name="Epoch">The configuration epoch. The report with the highest epoch is the newest.</param>
 /// <param name="Flags">
@@ -14,10 +16,19 @@ namespace AspireRedis.Coordination.Connection;
 /// <param name="Replicas">The replicas that the Sentinel does not consider down.</param>
 /// <param name="Others">All other Sentinels that this one knows, including any that it considers down.</param>
 /// <param name="At">The time of the report, as a timestamp of the clock.</param>
-internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, string Flags, int Quorum,
-    IReadOnlyList<SentinelReplicaView> Replicas, IReadOnlyList<(string Id, EndPoint Node)> Others, long At)
+internal sealed record SentinelView(
+    string Id,
+    EndPoint Primary,
+    long Epoch,
+    string Flags,
+    int Quorum,
+    IReadOnlyList<SentinelReplicaView> Replicas,
+    IReadOnlyList<(string Id, EndPoint Node)> Others,
+    long At)
 {
-    /// <summary>Gets all replicas and other Sentinels with their flags, including those that the Sentinel considers down.</summary>
+    /// <summary>
+    /// Gets all replicas and other Sentinels with their flags, including those that the Sentinel considers down.
+    /// </summary>
     public IReadOnlyList<(EndPoint? Node, string Flags)> Listed { get; init; } = [];
 
     /// <summary>Gets the time after which the Sentinel considers an unresponsive primary down.</summary>
@@ -29,14 +40,17 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
     /// <summary>Asks a Sentinel for its report.</summary>
     /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
     public static async Task<SentinelView> ReadAsync(
-        NodeLink sentinel, string service, TimeProvider clock, CancellationToken cancellationToken)
+        NodeLink sentinel,
+        string service,
+        TimeProvider clock,
+        CancellationToken cancellationToken)
     {
         var obstacle = await ReadObstacleAsync(sentinel, service, cancellationToken).ConfigureAwait(false);
 
-        // Request the ID each time, because another Sentinel may now use this address.
-        // Request the address last. If the primary changes in the meantime, the report contains the new address with the old epoch.
-        // The follower then ignores the report until the next poll. In the reverse order, the report would contain the old address
-        // with the new epoch, and the follower would accept it.
+        // Request the ID each time, because another Sentinel may now use this address. Request the address last. If the
+        // primary changes in the meantime, the report contains the new address with the old epoch. The follower then
+        // ignores the report until the next poll. In the reverse order, the report would contain the old address with
+        // the new epoch, and the follower would accept it.
         var replies = await sentinel.PipelineAsync(
             cancellationToken,
             ["SENTINEL", "MYID"],
@@ -47,8 +61,11 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         return Of(replies, clock) with { Obstacle = obstacle };
     }
 
-    /// <summary>Returns true if a Sentinel's error means that it does not monitor the primary, as in a standby region.</summary>
-    public static bool MonitorsNothing(RedisServerException error) => error.Message.Contains("No such master", StringComparison.Ordinal);
+    /// <summary>
+    /// Returns true if a Sentinel's error means that it does not monitor the primary, as in a standby region.
+    /// </summary>
+    public static bool MonitorsNothing(RedisServerException error)
+        => error.Message.Contains("No such master", StringComparison.Ordinal);
 
     /// <summary>Parses the replies that <see cref="ReadAsync"/> receives.</summary>
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
@@ -60,6 +77,7 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         {
             throw new IOException("The Sentinel's replies have an unknown format.");
         }
+
         var master = NodeFields.OfReply(state);
         var replicas = Array.ConvertAll(replicaReplies, NodeFields.OfReply);
         var others = Array.ConvertAll(sentinelReplies, NodeFields.OfReply);
@@ -85,7 +103,10 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
         };
     }
 
-    private static async Task<string?> ReadObstacleAsync(NodeLink sentinel, string service, CancellationToken cancellationToken)
+    private static async Task<string?> ReadObstacleAsync(
+        NodeLink sentinel,
+        string service,
+        CancellationToken cancellationToken)
     {
         try
         {
@@ -106,7 +127,8 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
 
     private static SentinelReplicaView ParseReplica(NodeFields fields, TimeProvider clock)
     {
-        // A former primary may be available again but not demoted yet. It does not replicate, so it cannot acknowledge writes.
+        // A former primary may be available again but not demoted yet. It does not replicate, so it cannot acknowledge
+        // writes.
         var isReplica = fields.Find("role-reported") == "slave";
         var isLinked = fields.Find("master-link-status") == "ok";
         var ageMilliseconds = fields.FindNumber("info-refresh") ?? 0;
@@ -127,10 +149,16 @@ internal sealed record SentinelView(string Id, EndPoint Primary, long Epoch, str
 /// true if the replica is not connected to its primary. Both values are false if the node is not a replica.
 /// </param>
 /// <param name="AskedAt">
-/// The time at which the Sentinel last queried the replica. It does so every 10 seconds, or every second while the replica is not
-/// connected to its primary.
+/// The time at which the Sentinel last queried the replica. It does so every 10 seconds, or every second while the
+/// replica is not connected to its primary.
 /// </param>
 /// <param name="IsExcluded">
-/// true if the replica has <c>replica-priority 0</c>, for example because it is about to be restarted. It is then never promoted.
+/// true if the replica has <c>replica-priority 0</c>, for example because it is about to be restarted. It is then never
+/// promoted.
 /// </param>
-internal readonly record struct SentinelReplicaView(string Name, bool IsInSync, bool IsOutOfSync, long AskedAt, bool IsExcluded = false);
+internal readonly record struct SentinelReplicaView(
+    string Name,
+    bool IsInSync,
+    bool IsOutOfSync,
+    long AskedAt,
+    bool IsExcluded = false);

@@ -8,16 +8,17 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Connects to one of the independent Redis servers, checks whether it may vote, and retries releases that did not reach it.
+/// Connects to one of the independent Redis servers, checks whether it may vote, and retries releases that did not
+/// reach it.
 /// </summary>
 /// <remarks>
-/// Votes do not use <see cref="RedisDeployment"/>, which would retry them. A vote counts only in its own round, and the majority
-/// compensates for a failed node.
+/// Votes do not use <see cref="RedisDeployment"/>, which would retry them. A vote counts only in its own round, and the
+/// majority compensates for a failed node.
 /// <para>
-/// A restarted server may have lost leases, so it must not vote for a while. The client cannot see a restart directly, because it simply
-/// reconnects. However, a restart also empties the server's script cache. This class therefore loads the grant script only when the server
-/// has been running for long enough. After that, it runs the script only by its hash. If the server replies with NOSCRIPT, it has
-/// restarted.
+/// A restarted server may have lost leases, so it must not vote for a while. The client cannot see a restart directly,
+/// because it simply reconnects. However, a restart also empties the server's script cache. This class therefore loads
+/// the grant script only when the server has been running for long enough. After that, it runs the script only by its
+/// hash. If the server replies with NOSCRIPT, it has restarted.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
@@ -42,20 +43,24 @@ internal sealed class RedlockNode : IAsyncDisposable
     private readonly Task _admission;
     private volatile ConnectionMultiplexer? _connection;
     private volatile Voter? _voter;
-    private volatile Exception _unavailableReason = new InvalidOperationException("no connection has been established yet");
+    private volatile Exception _unavailableReason
+        = new InvalidOperationException("no connection has been established yet");
     private int _unanswered;
     private long _silentSince;
 
     /// <param name="options">The connection options.</param>
     /// <param name="redlock">The options that all nodes share.</param>
     /// <param name="processes">
-    /// Maps the run id of each server to its node name. All nodes of a provider share this dictionary, to detect whether two nodes are the
-    /// same server.
+    /// Maps the run id of each server to its node name. All nodes of a provider share this dictionary, to detect
+    /// whether two nodes are the same server.
     /// </param>
     /// <param name="clock">The clock.</param>
     /// <param name="logger">The logger.</param>
     public RedlockNode(
-        ConfigurationOptions options, RedlockOptions redlock, ConcurrentDictionary<string, string> processes, TimeProvider clock,
+        ConfigurationOptions options,
+        RedlockOptions redlock,
+        ConcurrentDictionary<string, string> processes,
+        TimeProvider clock,
         ILogger logger)
     {
         _options = options;
@@ -64,11 +69,13 @@ internal sealed class RedlockNode : IAsyncDisposable
         _clock = clock;
         _logger = logger;
         Name = RedlockOptions.NameOf(options);
-        // The minimum age is part of the text, so that clients with different minimum ages use different hashes. Otherwise, a client could
-        // run a script that another client loaded too early.
+
+        // The minimum age is part of the text, so that clients with different minimum ages use different hashes.
+        // Otherwise, a client could run a script that another client loaded too early.
         _grant = string.Create(
             CultureInfo.InvariantCulture,
-            $"-- In the cache of a process that may vote; minimum age {MinAge.TotalMilliseconds:0} ms.\n{s_grant.Text}");
+            $"-- In the cache of a process that may vote; minimum age {MinAge.TotalMilliseconds:0} "
+            + $"ms.\n{s_grant.Text}");
         _admission = Background.Run(() => KeepAdmittedAsync(_stopping.Token));
     }
 
@@ -87,8 +94,8 @@ internal sealed class RedlockNode : IAsyncDisposable
     private TimeSpan MinAge => _redlock.RestartedNodes == RestartedNodes.StayOut ? _redlock.MaxTtl : TimeSpan.Zero;
 
     /// <summary>
-    /// Requests a lease from the node. The caller must report the result to <see cref="OnAnswer"/>. If <see cref="ReleaseAsync"/> is called
-    /// later, the node processes it after this request.
+    /// Requests a lease from the node. The caller must report the result to <see cref="OnAnswer"/>. If
+    /// <see cref="ReleaseAsync"/> is called later, the node processes it after this request.
     /// </summary>
     /// <param name="keys">The keys of the lease and its last fencing token.</param>
     /// <param name="arguments">The owner, the TTL and the fencing token.</param>
@@ -101,6 +108,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             Volatile.Write(ref _silentSince, now);
         }
+
         var silence = _clock.GetElapsedTime(Volatile.Read(ref _silentSince), now);
         var voter = _voter;
         unavailableReason = FindUnavailableReason(voter, silence);
@@ -108,6 +116,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             return null;
         }
+
         Interlocked.Increment(ref _unanswered);
         return voter!.Database.ScriptEvaluateAsync(voter.Grant, keys, arguments, CommandFlags.DemandMaster);
     }
@@ -120,6 +129,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             Volatile.Write(ref _silentSince, _clock.GetTimestamp());
         }
+
         Interlocked.Decrement(ref _unanswered);
         if (error is not null && RedisScript.IsUnknown(error) && _voter is { } voter)
         {
@@ -136,8 +146,8 @@ internal sealed class RedlockNode : IAsyncDisposable
     /// </param>
     /// <param name="ttl">The remaining TTL of the lease.</param>
     /// <returns>
-    /// true if the node replied; otherwise, false. The release is then retried when the node is available again, unless the lease has
-    /// expired by then.
+    /// true if the node replied; otherwise, false. The release is then retried when the node is available again, unless
+    /// the lease has expired by then.
     /// </returns>
     public async Task<bool> ReleaseAsync(RedisKey[] keys, RedisValue[] arguments, TimeSpan ttl)
     {
@@ -155,11 +165,13 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             _logger.LogDebug(e, "The lease {Resource} could not be released on {Node} yet.", keys[0], Name);
         }
+
         if (_pendingReleases.Count < MaxPendingReleases)
         {
             var pending = new PendingRelease(keys, arguments, ttl, _clock.GetTimestamp());
             _pendingReleases[(keys[0]!, arguments[0]!)] = pending;
         }
+
         return false;
     }
 
@@ -175,7 +187,8 @@ internal sealed class RedlockNode : IAsyncDisposable
             try
             {
                 // Let pending releases finish, unless the node does not respond.
-                await connection.CloseAsync(allowCommandsToComplete: connection.IsConnected).WaitAsync(_redlock.NodeTimeout, _clock)
+                await connection.CloseAsync(
+                    allowCommandsToComplete: connection.IsConnected).WaitAsync(_redlock.NodeTimeout, _clock)
                     .ConfigureAwait(false);
             }
             catch (TimeoutException)
@@ -183,6 +196,7 @@ internal sealed class RedlockNode : IAsyncDisposable
                 await connection.CloseAsync(allowCommandsToComplete: false).ConfigureAwait(false);
             }
         }
+
         _stopping.Dispose();
     }
 
@@ -195,7 +209,10 @@ internal sealed class RedlockNode : IAsyncDisposable
 
         if (!voter.Connection.IsConnected)
         {
-            return new RedisConnectionException(ConnectionFailureType.UnableToConnect, CommandFlags.None, "not connected");
+            return new RedisConnectionException(
+                ConnectionFailureType.UnableToConnect,
+                CommandFlags.None,
+                "not connected");
         }
 
         if (silence > _redlock.NodeTimeout)
@@ -226,6 +243,7 @@ internal sealed class RedlockNode : IAsyncDisposable
                     await voter.Restarted.Task.WaitAsync(stopping).ConfigureAwait(false);
                     continue;
                 }
+
                 pause = wait;
             }
             catch (Exception e) when (!stopping.IsCancellationRequested)
@@ -236,9 +254,13 @@ internal sealed class RedlockNode : IAsyncDisposable
             {
                 return;
             }
+
             _firstContact.TrySetResult();
             _logger.Log(
-                wasReady ? LogLevel.Warning : LogLevel.Debug, "The lock node {Node} does not vote: {Reason}", Name, _unavailableReason.Message);
+                wasReady ? LogLevel.Warning : LogLevel.Debug,
+                "The lock node {Node} does not vote: {Reason}",
+                Name,
+                _unavailableReason.Message);
             wasReady = false;
             await Task.Delay(pause, _clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -252,14 +274,19 @@ internal sealed class RedlockNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Loads the grant script if the server has been running for long enough to vote. Otherwise, returns the time to wait.
+    /// Loads the grant script if the server has been running for long enough to vote. Otherwise, returns the time to
+    /// wait.
     /// </summary>
-    private async Task<(Voter? Voter, TimeSpan Wait)> AdmitAsync(ConnectionMultiplexer connection, CancellationToken stopping)
+    private async Task<(Voter? Voter, TimeSpan Wait)> AdmitAsync(
+        ConnectionMultiplexer connection,
+        CancellationToken stopping)
     {
         // This connection never reconnects, so all its commands reach the same server process.
         var options = _options.Clone();
         options.AbortOnConnectFail = true;
-        // Replace the copied reconnect policy, which would confuse this connection's sockets with those of the permanent connection.
+
+        // Replace the copied reconnect policy, which would confuse this connection's sockets with those of the
+        // permanent connection.
         FastReconnectPolicy.Use(options, route: null);
         options.ReconnectRetryPolicy = new NeverReconnect();
         options.ConfigurationChannel = "";
@@ -270,14 +297,18 @@ internal sealed class RedlockNode : IAsyncDisposable
         {
             throw new InvalidOperationException("it is a replica, but a node must be an independent server");
         }
-        var sections = await server.InfoAsync("server").WaitAsync(_redlock.NodeTimeout, _clock, stopping).ConfigureAwait(false);
+
+        var sections = await server.InfoAsync("server").WaitAsync(_redlock.NodeTimeout, _clock, stopping)
+            .ConfigureAwait(false);
         var info = sections.SelectMany(section => section).ToDictionary(StringComparer.Ordinal);
         var first = _processes.GetOrAdd(info["run_id"], Name);
         if (first != Name)
         {
             throw new InvalidOperationException(
-                $"it is the same server as {first}; {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)} must contain different servers");
+                $"it is the same server as {first}; {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)} must "
+                + "contain different servers");
         }
+
         // The server reports its uptime in whole seconds, so the actual uptime may be up to a second shorter.
         var age = TimeSpan.FromSeconds(long.Parse(info["uptime_in_seconds"], CultureInfo.InvariantCulture));
         var left = MinAge == TimeSpan.Zero ? TimeSpan.Zero : MinAge + TimeSpan.FromSeconds(1) - age;
@@ -288,7 +319,9 @@ internal sealed class RedlockNode : IAsyncDisposable
                 + $" ({nameof(RedlockOptions)}.{nameof(RedlockOptions.MaxTtl)})");
             return (null, left < s_retryInterval ? s_retryInterval : left);
         }
-        var grant = await server.ScriptLoadAsync(_grant).WaitAsync(_redlock.NodeTimeout, _clock, stopping).ConfigureAwait(false);
+
+        var grant = await server.ScriptLoadAsync(_grant).WaitAsync(_redlock.NodeTimeout, _clock, stopping)
+            .ConfigureAwait(false);
         return (new Voter(connection, connection.GetDatabase(), grant), TimeSpan.Zero);
     }
 
@@ -299,7 +332,10 @@ internal sealed class RedlockNode : IAsyncDisposable
             if (_pendingReleases.TryRemove(key, out _) && _clock.GetElapsedTime(pending.Since) < pending.Ttl)
             {
                 _ = Background.Start(
-                    () => ReleaseAsync(pending.Keys, pending.Arguments, pending.Ttl - _clock.GetElapsedTime(pending.Since)));
+                    () => ReleaseAsync(
+                        pending.Keys,
+                        pending.Arguments,
+                        pending.Ttl - _clock.GetElapsedTime(pending.Since)));
             }
         }
     }

@@ -4,7 +4,9 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The nodes of a provider. Requests are sent to all of them at the same time. Safe for concurrent use.</summary>
+/// <summary>
+/// The nodes of a provider. Requests are sent to all of them at the same time. Safe for concurrent use.
+/// </summary>
 internal sealed class RedlockNodeSet : IAsyncDisposable
 {
     private readonly TimeSpan _nodeTimeout;
@@ -28,7 +30,10 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
         => new(Nodes, KeysOf(resource), [owner, (long)ttl.TotalMilliseconds, fencingToken]);
 
     /// <summary>Waits until a majority has granted the lease, or until a majority is no longer possible.</summary>
-    public async Task<RedlockOutcome> OutcomeAsync(RedlockRound round, TimeSpan ttl, CancellationToken cancellationToken)
+    public async Task<RedlockOutcome> OutcomeAsync(
+        RedlockRound round,
+        TimeSpan ttl,
+        CancellationToken cancellationToken)
     {
         // If the TTL is shorter than the node timeout, the nodes must reply within the TTL.
         var timeout = ttl < _nodeTimeout ? ttl : _nodeTimeout;
@@ -41,14 +46,22 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     /// <param name="resource">The name of the lease.</param>
     /// <param name="owner">The owner id.</param>
     /// <param name="fencingToken">The fencing token of the lease.</param>
-    /// <param name="ttl">The time until the lease expires. Until then, the release is retried on unavailable nodes.</param>
+    /// <param name="ttl">
+    /// The time until the lease expires. Until then, the release is retried on unavailable nodes.
+    /// </param>
     /// <param name="publish">true to notify waiters; otherwise, false.</param>
     /// <param name="inVain">
-    /// true if the caller failed to get a majority; otherwise, false. If true, the nodes restore their previous fencing token.
+    /// true if the caller failed to get a majority; otherwise, false. If true, the nodes restore their previous fencing
+    /// token.
     /// </param>
     /// <returns>true if a majority of these nodes replied; otherwise, false.</returns>
     public async Task<bool> ReleaseAsync(
-        IReadOnlyList<RedlockNode> nodes, string resource, string owner, long fencingToken, TimeSpan ttl, bool publish,
+        IReadOnlyList<RedlockNode> nodes,
+        string resource,
+        string owner,
+        long fencingToken,
+        TimeSpan ttl,
+        bool publish,
         bool inVain = false)
     {
         if (nodes.Count == 0)
@@ -76,8 +89,8 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the provider has tried to connect to all nodes. After the node timeout, it is enough if a majority is ready. Later calls
-    /// return immediately.
+    /// Waits until the provider has tried to connect to all nodes. After the node timeout, it is enough if a majority
+    /// is ready. Later calls return immediately.
     /// </summary>
     public async ValueTask FirstContactAsync(CancellationToken cancellationToken)
     {
@@ -85,14 +98,17 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
         {
             return;
         }
+
         var quorum = new RedlockQuorum(Nodes.Count);
         var all = Task.WhenAll(Nodes.Select(VoteAfterContactAsync));
         var timeout = Task.Delay(_nodeTimeout, _clock, cancellationToken);
         if (await Task.WhenAny(all, timeout).ConfigureAwait(false) != all)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            await quorum.DecidedAsync(_nodeTimeout + TimeSpan.FromSeconds(2), _clock, cancellationToken).ConfigureAwait(false);
+            await quorum.DecidedAsync(_nodeTimeout + TimeSpan.FromSeconds(2), _clock, cancellationToken)
+                .ConfigureAwait(false);
         }
+
         _wereContacted = true;
 
         async Task VoteAfterContactAsync(RedlockNode node)
@@ -133,11 +149,13 @@ internal sealed class RedlockRound
 
     /// <summary>Counts the votes so far.</summary>
     /// <param name="waited">
-    /// The time that the caller has waited. Nodes that have not replied then count as failed. If this is null, such nodes are ignored.
+    /// The time that the caller has waited. Nodes that have not replied then count as failed. If this is null, such
+    /// nodes are ignored.
     /// </param>
     public RedlockOutcome Count(TimeSpan? waited)
     {
         var errors = new List<RedlockNodeError>();
+
         // Read each vote only once, because more votes may arrive in the meantime.
         var votes = new Vote?[_votes.Length];
         for (var i = 0; i < votes.Length; i++)
@@ -154,6 +172,7 @@ internal sealed class RedlockRound
                 errors.Add(new RedlockNodeError(_nodes[i].Name, error));
             }
         }
+
         return new RedlockOutcome(votes, errors);
     }
 
@@ -187,8 +206,10 @@ internal sealed class RedlockRound
             {
                 vote = new Vote { Error = e, IsUnknown = e is not RedisServerException };
             }
+
             _nodes[node].OnAnswer(vote.Error);
         }
+
         Volatile.Write(ref _votes[node], vote);
         Quorum.Vote(vote.IsGranted);
     }
@@ -207,12 +228,16 @@ internal sealed record Vote
     /// <summary>Gets the time until the lease of the <see cref="Holder"/> expires.</summary>
     public TimeSpan ExpiresIn { get; private init; }
 
-    /// <summary>Gets the last fencing token if the node refused the lease because the proposed token was too low; otherwise, 0.</summary>
+    /// <summary>
+    /// Gets the last fencing token if the node refused the lease because the proposed token was too low; otherwise, 0.
+    /// </summary>
     public long LastToken { get; private init; }
 
     public Exception? Error { get; init; }
 
-    /// <summary>Gets a value indicating whether the request failed even though the node may have granted the lease.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the request failed even though the node may have granted the lease.
+    /// </summary>
     public bool IsUnknown { get; init; }
 
     /// <summary>Parses the reply of <c>redlock-grant.lua</c>.</summary>
@@ -260,32 +285,42 @@ internal sealed class RedlockOutcome(IReadOnlyList<Vote?> votes, IReadOnlyList<R
     /// <summary>Gets a value indicating whether a majority is impossible because too many nodes failed.</summary>
     public bool IsWithoutQuorum => errors.Count > votes.Count - _majority;
 
-    /// <summary>Gets a value indicating whether a majority is impossible because too many nodes refused the lease.</summary>
+    /// <summary>
+    /// Gets a value indicating whether a majority is impossible because too many nodes refused the lease.
+    /// </summary>
     public bool IsRefused => Held + TokenTooLow > votes.Count - _majority;
 
-    /// <summary>Gets a value indicating whether a majority might grant the lease if the caller proposes a higher fencing token.</summary>
-    public bool MayGrantHigherToken => TokenTooLow > 0 && Granted + TokenTooLow + votes.Count(vote => vote is null) >= _majority;
+    /// <summary>
+    /// Gets a value indicating whether a majority might grant the lease if the caller proposes a higher fencing token.
+    /// </summary>
+    public bool MayGrantHigherToken
+        => TokenTooLow > 0 && Granted + TokenTooLow + votes.Count(vote => vote is null) >= _majority;
 
     /// <summary>
-    /// Gets a value indicating whether a single client holds the lease on a majority of the nodes. If not, several callers are competing,
-    /// or too few nodes replied.
+    /// Gets a value indicating whether a single client holds the lease on a majority of the nodes. If not, several
+    /// callers are competing, or too few nodes replied.
     /// </summary>
     public bool IsHeld => _held.GroupBy(vote => vote.Holder).Any(holder => holder.Count() >= _majority);
 
     /// <summary>Gets the number of nodes that must release the lease before a majority can grant it.</summary>
     public int ReleasesNeeded => Math.Max(1, Math.Min(Held, _majority - Granted - TokenTooLow));
 
-    /// <summary>Gets the time until the lease has expired on as many nodes as <see cref="ReleasesNeeded"/> specifies.</summary>
+    /// <summary>
+    /// Gets the time until the lease has expired on as many nodes as <see cref="ReleasesNeeded"/> specifies.
+    /// </summary>
     public TimeSpan FreeIn => _held
         .Select(vote => vote.ExpiresIn)
         .Order()
         .ElementAtOrDefault(ReleasesNeeded - 1);
 }
 
-/// <summary>Counts votes until a majority has agreed, or until a majority is no longer possible. Safe for concurrent use.</summary>
+/// <summary>
+/// Counts votes until a majority has agreed, or until a majority is no longer possible. Safe for concurrent use.
+/// </summary>
 internal sealed class RedlockQuorum(int voters)
 {
-    // The caller continues on the thread that counts the deciding vote, because switching to another thread would take longer.
+    // The caller continues on the thread that counts the deciding vote, because switching to another thread would take
+    // longer.
     private readonly TaskCompletionSource _decided = new();
     private readonly int _majority = (voters / 2) + 1;
     private int _yes;
@@ -307,7 +342,8 @@ internal sealed class RedlockQuorum(int voters)
     /// <returns>true if the vote was decided; false if the timeout expired first.</returns>
     public async Task<bool> DecidedAsync(TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
-        await _decided.Task.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _decided.Task.WaitAsync(timeout, clock, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
         return _decided.Task.IsCompleted;
     }

@@ -4,24 +4,27 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Provides options for a <see cref="RedlockProvider"/>. All clients of the same nodes must use the same options.</summary>
+/// <summary>
+/// Provides options for a <see cref="RedlockProvider"/>. All clients of the same nodes must use the same options.
+/// </summary>
 public sealed class RedlockOptions
 {
     /// <summary>
     /// Gets the nodes as StackExchange.Redis connection strings. Every endpoint is a node, so
-    /// <c>host1:6379,host2:6379,host3:6379,password=x</c> adds three nodes. If the nodes have different settings, add one connection string
-    /// per node.
+    /// <c>host1:6379,host2:6379,host3:6379,password=x</c> adds three nodes. If the nodes have different settings, add
+    /// one connection string per node.
     /// </summary>
     /// <remarks>
-    /// Each node must be a single, independent server. Do not use replicas, or addresses that fail over to another server. A lease needs a
-    /// majority of the nodes, so choose an odd number: like 3 nodes, 4 nodes survive the loss of only one. A single node is allowed, but if
-    /// it fails, all leases are lost.
+    /// Each node must be a single, independent server. Do not use replicas, or addresses that fail over to another
+    /// server. A lease needs a majority of the nodes, so choose an odd number: like 3 nodes, 4 nodes survive the loss
+    /// of only one. A single node is allowed, but if it fails, all leases are lost.
     /// </remarks>
     public IList<string> Nodes { get; } = [];
 
     /// <summary>
-    /// Gets or sets the maximum TTL that any client of these nodes uses, including clients that do not use this library. This provider
-    /// rejects a longer TTL. The default is 10 s, and the allowed range is 100 ms to <see cref="LeaseOptions.MaxTtl"/>.
+    /// Gets or sets the maximum TTL that any client of these nodes uses, including clients that do not use this
+    /// library. This provider rejects a longer TTL. The default is 10 s, and the allowed range is 100 ms to
+    /// <see cref="LeaseOptions.MaxTtl"/>.
     /// </summary>
     public TimeSpan MaxTtl { get; set; } = LeaseOptions.Default.Ttl;
 
@@ -32,8 +35,9 @@ public sealed class RedlockOptions
     public RestartedNodes RestartedNodes { get; set; }
 
     /// <summary>
-    /// Gets or sets the maximum time to wait for a node's reply. It should be much shorter than the TTL of the leases. A node that takes
-    /// longer gets no further requests until it responds. The default is 1 s, and the allowed range is 10 ms to 1 minute.
+    /// Gets or sets the maximum time to wait for a node's reply. It should be much shorter than the TTL of the leases.
+    /// A node that takes longer gets no further requests until it responds. The default is 1 s, and the allowed range
+    /// is 10 ms to 1 minute.
     /// </summary>
     public TimeSpan NodeTimeout { get; set; } = TimeSpan.FromSeconds(1);
 
@@ -50,8 +54,8 @@ public sealed class RedlockOptions
         => connectionStrings.Split(';', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
     /// <summary>
-    /// Gets or sets a callback that receives the index and the parsed options of each connection string. If the user or password in these
-    /// options changes later, new connections use the new values.
+    /// Gets or sets a callback that receives the index and the parsed options of each connection string. If the user or
+    /// password in these options changes later, new connections use the new values.
     /// </summary>
     internal Action<int, ConfigurationOptions>? Parsed { get; set; }
 
@@ -61,31 +65,43 @@ public sealed class RedlockOptions
         if (MaxTtl < TimeSpan.FromMilliseconds(100) || MaxTtl > LeaseOptions.MaxTtl)
         {
             throw new ArgumentOutOfRangeException(
-                nameof(MaxTtl), MaxTtl, $"{nameof(RedlockOptions)}.{nameof(MaxTtl)} must be between 100 ms and {LeaseOptions.MaxTtl}.");
+                nameof(MaxTtl),
+                MaxTtl,
+                $"{nameof(RedlockOptions)}.{nameof(MaxTtl)} must be between 100 ms and {LeaseOptions.MaxTtl}.");
         }
+
         if (NodeTimeout < TimeSpan.FromMilliseconds(10) || NodeTimeout > TimeSpan.FromMinutes(1))
         {
             throw new ArgumentOutOfRangeException(
-                nameof(NodeTimeout), NodeTimeout, $"{nameof(RedlockOptions)}.{nameof(NodeTimeout)} must be between 10 ms and a minute.");
+                nameof(NodeTimeout),
+                NodeTimeout,
+                $"{nameof(RedlockOptions)}.{nameof(NodeTimeout)} must be between 10 ms and a minute.");
         }
+
         if (!Enum.IsDefined(RestartedNodes))
         {
             throw new ArgumentOutOfRangeException(
-                nameof(RestartedNodes), RestartedNodes, $"{nameof(RedlockOptions)}.{nameof(RestartedNodes)} is not a known value.");
+                nameof(RestartedNodes),
+                RestartedNodes,
+                $"{nameof(RedlockOptions)}.{nameof(RestartedNodes)} is not a known value.");
         }
+
         var nodes = Nodes.SelectMany(Read).ToList();
         if (nodes.Count == 0)
         {
             throw InvalidNodes("must name at least one node");
         }
+
         var duplicate = nodes
             .GroupBy(NameOf, StringComparer.OrdinalIgnoreCase)
             .FirstOrDefault(group => group.Count() > 1);
         if (duplicate is not null)
         {
             throw InvalidNodes(
-                $"names {duplicate.Key} twice. Each node must be a different server. Otherwise, its vote would count twice");
+                $"names {duplicate.Key} twice. Each node must be a different server. Otherwise, "
+                + "its vote would count twice");
         }
+
         return nodes;
     }
 
@@ -97,6 +113,7 @@ public sealed class RedlockOptions
         {
             throw InvalidNodes("contains a connection string without a server");
         }
+
         ConfigurationOptions options;
         try
         {
@@ -105,16 +122,23 @@ public sealed class RedlockOptions
         catch (ArgumentException e)
         {
             // Do not include the connection string in the message, because it may contain a password.
-            throw new ArgumentException($"{nameof(RedlockOptions)}.{nameof(Nodes)} contains an invalid connection string.", e);
+            throw new ArgumentException(
+                $"{nameof(RedlockOptions)}.{nameof(Nodes)} contains an invalid connection string.",
+                e);
         }
+
         if (options.EndPoints.Count == 0)
         {
             throw InvalidNodes("contains a connection string without a server");
         }
+
         if (!string.IsNullOrEmpty(options.ServiceName) || RedisConnectionString.IsOfCluster(node, out _))
         {
-            throw InvalidNodes("contains a connection string for Sentinels or a cluster. Each node must be a single server without failover");
+            throw InvalidNodes(
+                "contains a connection string for Sentinels or a cluster. "
+                + "Each node must be a single server without failover");
         }
+
         Parsed?.Invoke(index, options);
         return options.EndPoints.Select(endpoint => OfNode(options, endpoint)).ToList();
     }
@@ -125,31 +149,36 @@ public sealed class RedlockOptions
         options.EndPoints.Clear();
         options.EndPoints.Add(endpoint);
         RedisConnectionDefaults.Apply(options);
-        // Without this, the client would queue requests while a node is unavailable, and the node would later grant leases that nobody
-        // needs.
+
+        // Without this, the client would queue requests while a node is unavailable, and the node would later grant
+        // leases that nobody needs.
         options.BacklogPolicy = BacklogPolicy.FailFast;
+
         // Without a prefix, clients that use different channel prefixes still receive the same messages.
         options.ChannelPrefix = default;
         return options;
     }
 
-    private static ArgumentException InvalidNodes(string problem) => new($"{nameof(RedlockOptions)}.{nameof(Nodes)} {problem}.");
+    private static ArgumentException InvalidNodes(string problem)
+        => new($"{nameof(RedlockOptions)}.{nameof(Nodes)} {problem}.");
 }
 
 /// <summary>
-/// Specifies whether a node may vote directly after a restart. A restarted node may have lost leases that it had granted.
+/// Specifies whether a node may vote directly after a restart. A restarted node may have lost leases that it had
+/// granted.
 /// </summary>
 public enum RestartedNodes
 {
     /// <summary>
-    /// The node votes only after it has been running for <see cref="RedlockOptions.MaxTtl"/> plus up to two seconds for rounding. By then,
-    /// any leases that it lost have expired. This is safe with every persistence setting.
+    /// The node votes only after it has been running for <see cref="RedlockOptions.MaxTtl"/> plus up to two seconds for
+    /// rounding. By then, any leases that it lost have expired. This is safe with every persistence setting.
     /// </summary>
     StayOut,
 
     /// <summary>
-    /// The node votes immediately. Choose this only if the nodes write to disk before they reply (<c>appendonly yes</c>, <c>appendfsync
-    /// always</c>). Otherwise, a node can lose a lease in a crash, and two clients could then hold the lease at the same time.
+    /// The node votes immediately. Choose this only if the nodes write to disk before they reply
+    /// (<c>appendonly yes</c>, <c>appendfsync always</c>). Otherwise, a node can lose a lease in a crash, and two
+    /// clients could then hold the lease at the same time.
     /// </summary>
     CountAtOnce,
 }

@@ -5,7 +5,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Keeps a <see cref="RedlockQueue"/> for each lease that callers in this process are waiting for. Safe for concurrent use.
+/// Keeps a <see cref="RedlockQueue"/> for each lease that callers in this process are waiting for. Safe for concurrent
+/// use.
 /// </summary>
 internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvider clock, ILogger logger)
 {
@@ -15,7 +16,9 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     private readonly Dictionary<string, RedlockQueue> _queues = new(StringComparer.Ordinal);
     private readonly Lock _lock = new();
 
-    /// <summary>Returns true if callers are already waiting for the lease. A new caller must then wait behind them.</summary>
+    /// <summary>
+    /// Returns true if callers are already waiting for the lease. A new caller must then wait behind them.
+    /// </summary>
     public bool IsAwaited(string resource)
     {
         lock (_lock)
@@ -24,7 +27,9 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
         }
     }
 
-    /// <summary>Adds a caller to the queue for a lease. Each caller must call <see cref="Leave"/> when it no longer waits.</summary>
+    /// <summary>
+    /// Adds a caller to the queue for a lease. Each caller must call <see cref="Leave"/> when it no longer waits.
+    /// </summary>
     public RedlockQueue Join(string resource)
     {
         lock (_lock)
@@ -34,6 +39,7 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
                 queue = new RedlockQueue(resource, nodes, logger, formerEnded: queue?.Ended ?? Task.CompletedTask);
                 _queues[resource] = queue;
             }
+
             queue.Callers++;
             return queue;
         }
@@ -59,8 +65,10 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
             {
                 return;
             }
+
             queue.Ended = queue.UnsubscribeAsync();
         }
+
         await queue.Ended.ConfigureAwait(false);
         lock (_lock)
         {
@@ -69,13 +77,14 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
                 _queues.Remove(queue.Resource);
             }
         }
+
         queue.Dispose();
     }
 }
 
 /// <summary>
-/// The callers in this process that are waiting for a lease. Only the first one sends requests to the nodes, because split votes are less
-/// likely with fewer competitors. The nodes notify this caller when the lease is released.
+/// The callers in this process that are waiting for a lease. Only the first one sends requests to the nodes, because
+/// split votes are less likely with fewer competitors. The nodes notify this caller when the lease is released.
 /// </summary>
 internal sealed class RedlockQueue : IDisposable
 {
@@ -92,8 +101,8 @@ internal sealed class RedlockQueue : IDisposable
     /// <param name="nodes">The nodes.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="formerEnded">
-    /// A task that completes when the previous queue for this lease has unsubscribed. Unsubscribing any later would also end the new
-    /// subscriptions.
+    /// A task that completes when the previous queue for this lease has unsubscribed. Unsubscribing any later would
+    /// also end the new subscriptions.
     /// </param>
     public RedlockQueue(string resource, IReadOnlyList<RedlockNode> nodes, ILogger logger, Task formerEnded)
     {
@@ -113,8 +122,8 @@ internal sealed class RedlockQueue : IDisposable
     public int Callers { get; set; }
 
     /// <summary>
-    /// Gets or sets a task that completes when the queue has unsubscribed; null while the queue is in use. Guarded by the lock of
-    /// <see cref="RedlockQueues"/>.
+    /// Gets or sets a task that completes when the queue has unsubscribed; null while the queue is in use. Guarded by
+    /// the lock of <see cref="RedlockQueues"/>.
     /// </summary>
     public Task? Ended { get; set; }
 
@@ -136,7 +145,8 @@ internal sealed class RedlockQueue : IDisposable
     }
 
     /// <summary>
-    /// Waits until the given number of nodes have reported a release since the start of the attempt, or until the timeout expires.
+    /// Waits until the given number of nodes have reported a release since the start of the attempt, or until the
+    /// timeout expires.
     /// </summary>
     public async Task WaitAsync(int releases, TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
@@ -148,8 +158,10 @@ internal sealed class RedlockQueue : IDisposable
             {
                 return;
             }
+
             wake = _wake.Task;
         }
+
         await wake.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
     }
@@ -165,7 +177,10 @@ internal sealed class RedlockQueue : IDisposable
             }
             catch (Exception e)
             {
-                _logger.LogDebug(e, "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.", _channel);
+                _logger.LogDebug(
+                    e,
+                    "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.",
+                    _channel);
             }
         }
     }
@@ -187,14 +202,15 @@ internal sealed class RedlockQueue : IDisposable
                 subscribing.Add(subscriber.SubscribeAsync(_channel, Handler));
             }
         }
+
         try
         {
             await Task.WhenAll(subscribing).ConfigureAwait(false);
         }
         catch (Exception e)
         {
-            // The client subscribes again when the node is available. Until then, releases on this node go unnoticed, and the caller has to
-            // wait until the lease expires there.
+            // The client subscribes again when the node is available. Until then, releases on this node go unnoticed,
+            // and the caller has to wait until the lease expires there.
             _logger.LogDebug(e, "Could not subscribe to the releases of {Resource} on all nodes.", Resource);
         }
     }

@@ -9,18 +9,24 @@ namespace AspireRedis.Coordination;
 public static class RedlockServiceCollectionExtensions
 {
     /// <summary>
-    /// Adds a <see cref="RedlockProvider"/> as a keyed singleton. Inject it with <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
+    /// Adds a <see cref="RedlockProvider"/> as a keyed singleton. Inject it with
+    /// <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
     /// </summary>
     /// <param name="services">The service collection.</param>
     /// <param name="connectionName">The name of the connection string, which is also the service key.</param>
-    /// <param name="configure">A callback that sets further options, for example to add a node whose password contains a semicolon.</param>
+    /// <param name="configure">
+    /// A callback that sets further options, for example to add a node whose password contains a semicolon.
+    /// </param>
     /// <remarks>
-    /// Every endpoint in the connection string is a node, so <c>host1:6379,host2:6379,host3:6379,password=x</c> has three nodes. If the
-    /// nodes have different settings, use one connection string per node, and separate them with semicolons. If the nodes are missing or
-    /// invalid, resolving the provider throws an exception that contains the name of the option.
+    /// Every endpoint in the connection string is a node, so <c>host1:6379,host2:6379,host3:6379,password=x</c> has
+    /// three nodes. If the nodes have different settings, use one connection string per node, and separate them with
+    /// semicolons. If the nodes are missing or invalid, resolving the provider throws an exception that contains the
+    /// name of the option.
     /// </remarks>
     public static IServiceCollection AddRedlock(
-        this IServiceCollection services, string connectionName = "locks", Action<RedlockOptions>? configure = null)
+        this IServiceCollection services,
+        string connectionName = "locks",
+        Action<RedlockOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
@@ -31,7 +37,10 @@ public static class RedlockServiceCollectionExtensions
         return services;
     }
 
-    private static RedlockProvider CreateProvider(IServiceProvider services, string connectionName, Action<RedlockOptions>? configure)
+    private static RedlockProvider CreateProvider(
+        IServiceProvider services,
+        string connectionName,
+        Action<RedlockOptions>? configure)
     {
         var options = ReadOptions(services.GetService<IConfiguration>(), connectionName);
         configure?.Invoke(options);
@@ -62,7 +71,8 @@ public static class RedlockServiceCollectionExtensions
         };
         return options;
 
-        string ReadConnectionString() => RedisConnectionString.Find(key => configuration?[key], connectionName, out _) ?? "";
+        string ReadConnectionString()
+            => RedisConnectionString.Find(key => configuration?[key], connectionName, out _) ?? "";
 
         string? ReadNode(int index) => RedlockOptions.Split(ReadConnectionString()).ElementAtOrDefault(index);
     }
