@@ -1,3 +1,4 @@
+using AspireRedis.Coordination.Connection;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;

@@ -226,8 +226,7 @@ internal sealed class RedisPrimary(
                     key,
                     repeatable,
                     isGuarded: false,
-                    cancellationToken)
-                    .ConfigureAwait(false);
+                    cancellationToken).ConfigureAwait(false);
             }
             finally
             {

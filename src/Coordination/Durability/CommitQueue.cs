@@ -203,8 +203,7 @@ internal sealed class CommitQueue : IAsyncDisposable
                 "durable-writer",
                 2 * _options.AcknowledgeTimeout,
                 timeout,
-                _stopped)
-                .ConfigureAwait(false);
+                _stopped).ConfigureAwait(false);
             _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, capabilities.HasRole));
         }
 

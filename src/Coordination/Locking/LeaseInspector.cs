@@ -20,8 +20,7 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
             s_describe,
             [keys.Lease, keys.Queue, keys.Fence],
             [],
-            cancellationToken)
-            .ConfigureAwait(false);
+            cancellationToken).ConfigureAwait(false);
         var value = (string)reply[0]!;
         var ttlMilliseconds = (long)reply[1];
         var waiting = (long)reply[2];

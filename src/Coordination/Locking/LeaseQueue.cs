@@ -162,8 +162,8 @@ internal sealed class LeaseQueue : ILeaseProvider, IAsyncDisposable
             var enqueue = mayWait && channel.IsListening(connection);
 
             // The Redis client times out after this time anyway, so a longer timeout needs no timer of its own.
-            var clientTimeout = RedisPrimary.DefaultRetryTimeout + TimeSpan.FromMilliseconds(
-                connection.TimeoutMilliseconds);
+            var clientTimeout = RedisPrimary.DefaultRetryTimeout
+                + TimeSpan.FromMilliseconds(connection.TimeoutMilliseconds);
             var timeout = options.Wait + s_replyTimeout;
             var attemptTimeout = timeout < clientTimeout ? timeout : Timeout.InfiniteTimeSpan;
             var reply = await AttemptAsync(waiter, enqueue, attemptTimeout, cancellationToken).ConfigureAwait(false);

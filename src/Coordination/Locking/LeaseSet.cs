@@ -63,8 +63,7 @@ public sealed class LeaseSet : IReadOnlyList<ILease>, IAsyncDisposable
                 var lease = await provider.AcquireAsync(
                     resource,
                     options with { WaitTimeout = timeout },
-                    cancellationToken)
-                    .ConfigureAwait(false);
+                    cancellationToken).ConfigureAwait(false);
                 set._leases.Add(lease);
             }
 

@@ -126,7 +126,7 @@ public sealed class ClusterSwitchover
             activity.Fail(e);
             throw new SwitchoverException(
                 "A Redis node failed during the switchover. Check which node is the primary before you try again. "
-                + $"{e.Message}",
+                + e.Message,
                 promoted: false,
                 e);
         }

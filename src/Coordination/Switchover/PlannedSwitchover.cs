@@ -107,8 +107,7 @@ public sealed class PlannedSwitchover
                 replicas,
                 options,
                 activity,
-                cancellationToken)
-                .ConfigureAwait(false);
+                cancellationToken).ConfigureAwait(false);
 
             // Saving the new role waits for the disk, so do it after writes have resumed.
             await TryAsync(
@@ -328,8 +327,7 @@ public sealed class PlannedSwitchover
             // The canary changes nothing, even if the server accepts it.
             await canary.WriteAsync(
                 cancellationToken,
-                ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"])
-                .ConfigureAwait(false);
+                ["SET", PrimaryFollower.SwitchoverKey, announcement, "XX", "KEEPTTL"]).ConfigureAwait(false);
             await WaitForCatchUpAsync(primary, replicas, pausedAt, options, cancellationToken).ConfigureAwait(false);
             activity?.AddEvent(new ActivityEvent("caught up"));
             ThrowIfTooLate(pausedAt, options, "the replicas took too long to catch up");

@@ -68,9 +68,8 @@ public static class RedisFailure
             or RedisErrorKind.NoReplicas or RedisErrorKind.Busy } => RedisFailureKind.NotApplied,
         RedisServerException when IsOnOtherNode(exception) || IsUnblocked(exception) => RedisFailureKind.NotApplied,
         // The connection leads to a replica, for example during a failover.
-        RedisCommandException e when e.Message.StartsWith(
-            "Command cannot be issued to a replica",
-            StringComparison.Ordinal)
+        RedisCommandException
+            when exception.Message.StartsWith("Command cannot be issued to a replica", StringComparison.Ordinal)
             => RedisFailureKind.NotApplied,
         // If two threads notice that a connection was lost, the client may cancel its commands or fail them with the
         // socket error.

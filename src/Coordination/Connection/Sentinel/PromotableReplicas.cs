@@ -41,8 +41,9 @@ internal sealed class PromotableReplicas(TimeProvider clock)
                     // down. That replica could still be promoted, so the previous report counts too. If both reports
                     // agree on a replica, keep the older entry, which is less likely to exclude the replica.
                     var combined = before.Replicas.Where(replica => !replica.IsExcluded).Concat(replicas);
-                    replicas = [.. combined.DistinctBy(
-                        replica => (replica.Name, replica.IsInSync, replica.IsOutOfSync))];
+                    replicas = combined
+                        .DistinctBy(replica => (replica.Name, replica.IsInSync, replica.IsOutOfSync))
+                        .ToList();
                 }
             }
 

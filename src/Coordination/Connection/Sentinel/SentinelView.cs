@@ -71,7 +71,7 @@ internal sealed record SentinelView(
     /// <exception cref="IOException">A reply has another format, or lacks a field.</exception>
     public static SentinelView Of(IReadOnlyList<object?> replies, TimeProvider clock)
     {
-        if (replies is not [string id, var state, object?[] replicaReplies, object?[] sentinelReplies, object?[] address]
+        if (replies is not [string id, var state, object?[] replicaReplies, object?[] otherReplies, object?[] address]
             || address is not [string host, string port]
             || NodeAddress.Parse(host, port) is not { } primary)
         {
@@ -80,7 +80,7 @@ internal sealed record SentinelView(
 
         var master = NodeFields.OfReply(state);
         var replicas = Array.ConvertAll(replicaReplies, NodeFields.OfReply);
-        var others = Array.ConvertAll(sentinelReplies, NodeFields.OfReply);
+        var others = Array.ConvertAll(otherReplies, NodeFields.OfReply);
         var liveReplicas = replicas
             .Where(replica => !IsDown(replica))
             .Select(replica => ParseReplica(replica, clock));

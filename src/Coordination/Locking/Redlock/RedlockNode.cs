@@ -187,8 +187,8 @@ internal sealed class RedlockNode : IAsyncDisposable
             try
             {
                 // Let pending releases finish, unless the node does not respond.
-                await connection.CloseAsync(
-                    allowCommandsToComplete: connection.IsConnected).WaitAsync(_redlock.NodeTimeout, _clock)
+                await connection.CloseAsync(allowCommandsToComplete: connection.IsConnected)
+                    .WaitAsync(_redlock.NodeTimeout, _clock)
                     .ConfigureAwait(false);
             }
             catch (TimeoutException)

@@ -163,9 +163,8 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         var isEndless = request.Options.WaitTimeout == Timeout.InfiniteTimeSpan;
         try
         {
-            using (var timeout = new CancellationTokenSource(
-                isEndless ? Timeout.InfiniteTimeSpan : Remaining(),
-                _clock))
+            var turnTimeout = isEndless ? Timeout.InfiniteTimeSpan : Remaining();
+            using (var timeout = new CancellationTokenSource(turnTimeout, _clock))
             using (var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken))
             {
                 await queue.Turn.WaitAsync(either.Token).ConfigureAwait(false);
@@ -366,8 +365,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
                 Owner,
                 FencingToken,
                 Options.Ttl,
-                publish: true)
-                .ConfigureAwait(false);
+                publish: true).ConfigureAwait(false);
             if (!isReleased)
             {
                 Telemetry.ReleaseFailed(this);
