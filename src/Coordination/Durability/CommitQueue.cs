@@ -6,11 +6,12 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Sends the durable writes of one shard in groups, in the order of arrival. While one group waits for the replicas, the next one forms.
+/// Sends the durable writes of one shard in groups, in the order of arrival. While one group waits for the replicas,
+/// the next one forms.
 /// </summary>
 internal sealed class CommitQueue : IAsyncDisposable
 {
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RedisPrimary _primary;
     private readonly DurableWriterOptions _options;
@@ -24,21 +25,36 @@ internal sealed class CommitQueue : IAsyncDisposable
 
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="options">The options of the <see cref="DurableWriter"/>.</param>
-    /// <param name="stopped">The token that is cancelled before <see cref="DisposeAsync"/> is called, so that queued writes fail.</param>
-    /// <param name="queueOf">A function that returns the queue of the shard that now contains a key; null without a cluster.</param>
+    /// <param name="stopped">
+    /// The token that is cancelled before <see cref="DisposeAsync"/> is called, so that queued writes fail.
+    /// </param>
+    /// <param name="queueOf">
+    /// A function that returns the queue of the shard that now contains a key; null without a cluster.
+    /// </param>
     public CommitQueue(
-        RedisPrimary primary, DurableWriterOptions options, CancellationToken stopped, Func<RedisKey, CommitQueue>? queueOf = null)
+        RedisPrimary primary,
+        DurableWriterOptions options,
+        CancellationToken stopped,
+        Func<RedisKey, CommitQueue>? queueOf = null)
     {
-        (_primary, _options, _stopped, _queueOf) = (primary, options, stopped, queueOf);
-        // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously, so an idle
-        // queue sends a write on the caller's thread.
-        _queue = Channel.CreateBounded<DurableWrite>(
-            new BoundedChannelOptions(options.MaxBatch * 16) { SingleReader = true, AllowSynchronousContinuations = true });
+        _primary = primary;
+        _options = options;
+        _stopped = stopped;
+        _queueOf = queueOf;
+
+        // Without a limit, writes would accumulate while the primary does not answer. Continuations run synchronously,
+        // so an idle queue sends a write on the caller's thread.
+        _queue = Channel.CreateBounded<DurableWrite>(new BoundedChannelOptions(options.MaxBatch * 16)
+        {
+            SingleReader = true,
+            AllowSynchronousContinuations = true,
+        });
         _sending = Background.Start(SendAsync);
     }
 
     /// <summary>
-    /// Adds a write to the queue, and waits if the queue is full. <see cref="DurableWrite.Completion"/> provides the result.
+    /// Adds a write to the queue, and waits if the queue is full. <see cref="DurableWrite.Completion"/> provides the
+    /// result.
     /// </summary>
     public async ValueTask AddAsync(DurableWrite write, CancellationToken cancellationToken)
     {
@@ -62,37 +78,55 @@ internal sealed class CommitQueue : IAsyncDisposable
     {
         while (_group.Count > 0 || await _queue.Reader.WaitToReadAsync(CancellationToken.None).ConfigureAwait(false))
         {
-            // The group may still contain writes that must be retried. They stay in front of the new ones.
-            while (_group.Count < _options.MaxBatch && _queue.Reader.TryRead(out var write))
-            {
-                if (write.Age < _options.RetryTimeout + _options.AcknowledgeTimeout)
-                {
-                    _group.Add(write);
-                }
-                else
-                {
-                    write.Fail(new RedisUnavailableException(new TimeoutException("The write waited too long behind other writes.")));
-                }
-            }
+            FillGroup();
             try
             {
                 _stopped.ThrowIfCancellationRequested();
                 await CommitAsync().ConfigureAwait(false);
                 if (_group.Count > 0)
                 {
-                    await Task.Delay(s_pause, _primary.Clock, _stopped).ConfigureAwait(false);
+                    await Task.Delay(s_retryInterval, _primary.Clock, _stopped).ConfigureAwait(false);
                     _group.RemoveAll(TryMoveToOtherShard);
                 }
             }
             catch (Exception e)
             {
                 // The loop must continue after any error. Otherwise, later writes would wait forever.
-                _group.ForEach(w => w.Fail(_stopped.IsCancellationRequested ? new ObjectDisposedException(nameof(DurableWriter))
-                    : new RedisOutcomeUnknownException(e)));
-                _group.Clear();
+                FailGroup(e);
             }
         }
+
         await DisconnectAsync().ConfigureAwait(false);
+    }
+
+    private void FillGroup()
+    {
+        // The group may still contain writes that must be retried. They stay in front of the new ones.
+        while (_group.Count < _options.MaxBatch && _queue.Reader.TryRead(out var write))
+        {
+            if (write.Age < _options.RetryTimeout + _options.AcknowledgeTimeout)
+            {
+                _group.Add(write);
+            }
+            else
+            {
+                var timeout = new TimeoutException("The write waited too long behind other writes.");
+                write.Fail(new RedisUnavailableException(timeout));
+            }
+        }
+    }
+
+    private void FailGroup(Exception cause)
+    {
+        foreach (var write in _group)
+        {
+            Exception failure = _stopped.IsCancellationRequested
+                ? new ObjectDisposedException(nameof(DurableWriter))
+                : new RedisOutcomeUnknownException(cause);
+            write.Fail(failure);
+        }
+
+        _group.Clear();
     }
 
     /// <summary>Moves a write to another shard's queue if its slot has moved to that shard.</summary>
@@ -103,6 +137,7 @@ internal sealed class CommitQueue : IAsyncDisposable
         {
             return false;
         }
+
         _ = other.AddAsync(write, CancellationToken.None).AsTask();
         return true;
     }
@@ -110,18 +145,28 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// <summary>Sends the group and waits for the replicas. Writes that must be retried stay in the group.</summary>
     private async Task CommitAsync()
     {
-        _group.RemoveAll(static w => w.IsCancelled);
+        _group.RemoveAll(static write => write.IsCancelled);
         if (_group.Count == 0)
         {
             return;
         }
+
         try
         {
             var connection = await ConnectAsync(_options.RetryTimeout - _group[0].Age).ConfigureAwait(false);
-            // Connecting can take as long as a failover or a switchover, and callers may have cancelled in the meantime.
-            _group.RemoveAll(static w => w.IsCancelled);
+
+            // Connecting can take as long as a failover or a switchover, and callers may have cancelled in the
+            // meantime.
+            _group.RemoveAll(static write => write.IsCancelled);
             await RefuseUnsupportedAsync(connection).ConfigureAwait(false);
-            if (_group.Count == 0 || await new CommitRound(_primary, connection, _options, _group).RunAsync().ConfigureAwait(false))
+            if (_group.Count == 0)
+            {
+                return;
+            }
+
+            var round = new CommitRound(_primary, connection, _options, _group);
+            var isReusable = await round.RunAsync().ConfigureAwait(false);
+            if (isReusable)
             {
                 return;
             }
@@ -129,30 +174,39 @@ internal sealed class CommitQueue : IAsyncDisposable
         catch (Exception e) when (!_stopped.IsCancellationRequested)
         {
             _primary.ReportFailure(e);
+
             // The group has not been sent yet.
-            _group.RemoveAll(w => w.TryFail(e, _primary.Route, _options.RetryTimeout));
+            _group.RemoveAll(write => write.TryFail(e, _primary.Route, _options.RetryTimeout));
         }
+
         await DisconnectAsync().ConfigureAwait(false);
     }
 
-    private async ValueTask<CommitConnection> ConnectAsync(TimeSpan bound)
+    private async ValueTask<CommitConnection> ConnectAsync(TimeSpan timeout)
     {
         if (_primary.Route?.DedicatedGate is { } gate)
         {
             await gate.WaitAsync(_stopped).ConfigureAwait(false);
         }
-        // The shared connection notices a new primary first. The old primary would refuse the writes, or accept them and lose them later.
+
+        // The shared connection notices a new primary first. The old primary would refuse the writes, or accept them
+        // and lose them later.
         if (_connection is not null && !_connection.Node.Equals(_primary.EndPoint))
         {
             await DisconnectAsync().ConfigureAwait(false);
         }
+
         if (_connection is null)
         {
-            var hasRole = (await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false)).HasRole;
-            var opened = await _primary.OpenDedicatedAsync("durable-writer", 2 * _options.AcknowledgeTimeout, bound, _stopped)
-                .ConfigureAwait(false);
-            _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, hasRole));
+            var capabilities = await _primary.CapabilitiesAsync(_stopped).ConfigureAwait(false);
+            var opened = await _primary.OpenDedicatedAsync(
+                "durable-writer",
+                2 * _options.AcknowledgeTimeout,
+                timeout,
+                _stopped).ConfigureAwait(false);
+            _connection = new CommitConnection(opened, AckPolicyOf(opened.Node, capabilities.HasRole));
         }
+
         return _connection;
     }
 
@@ -166,26 +220,33 @@ internal sealed class CommitQueue : IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the policy for a primary. A new connection to the same primary keeps the policy. The policy remembers replicas that have
-    /// disconnected from the primary, because one of them may have been promoted.
+    /// Returns the policy for a primary. A new connection to the same primary keeps the policy. The policy remembers
+    /// replicas that have disconnected from the primary, because one of them may have been promoted.
     /// </summary>
     private ReplicaAckPolicy AckPolicyOf(EndPoint node, bool hasRole)
     {
-        if (_ackPolicy?.Node.Equals(node) != true)
+        if (_ackPolicy is null || !_ackPolicy.Node.Equals(node))
         {
             _ackPolicy = new ReplicaAckPolicy(_primary.Source, node, _primary.Clock) { HasRole = hasRole };
         }
+
         // Another server may now use this address.
         _ackPolicy.Invalidate();
         return _ackPolicy;
     }
 
-    /// <summary>Makes writes at level <see cref="Durability.Fsync"/> fail if the server does not support this level.</summary>
+    /// <summary>
+    /// Makes writes at level <see cref="Durability.Fsync"/> fail if the server does not support this level.
+    /// </summary>
     private async ValueTask RefuseUnsupportedAsync(CommitConnection connection)
     {
         if (_group.Exists(NeedsFsync) && await connection.MissingForFsyncAsync().ConfigureAwait(false) is { } missing)
         {
-            _group.FindAll(NeedsFsync).ForEach(w => w.Fail(new DurabilityNotSupportedException(Durability.Fsync, missing)));
+            foreach (var write in _group.Where(NeedsFsync))
+            {
+                write.Fail(new DurabilityNotSupportedException(Durability.Fsync, missing));
+            }
+
             _group.RemoveAll(NeedsFsync);
         }
 

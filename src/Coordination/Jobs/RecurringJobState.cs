@@ -3,26 +3,32 @@ using System.Text.Json.Serialization;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The record of one job, and all rules for its changes. The methods do no I/O, and run inside the transactions of <see cref="JobStore"/>.
+/// The record of one job, and all rules for its changes. The methods do no I/O, and run inside the transactions of
+/// <see cref="JobStore"/>.
 /// </summary>
-/// <remarks>The record contains the schedule, so old and new instances follow the same one during a deployment.</remarks>
+/// <remarks>
+/// The record contains the schedule, so old and new instances follow the same one during a deployment.
+/// </remarks>
 internal sealed class RecurringJobState
 {
     public const int MaxHistory = 10;
 
     /// <summary>
-    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may have caused it. But
-    /// without a limit, a job that kills its process would never stop doing so.
+    /// The number of crashes after which an occurrence is given up. A crash is not an attempt, because other code may
+    /// have caused it. But without a limit, a job that kills its process would never stop doing so.
     /// </summary>
     public const int MaxCrashes = 5;
 
-    /// <summary>The number of interruptions from which an occurrence degrades the health. It is still repeated.</summary>
+    /// <summary>
+    /// The number of interruptions from which an occurrence degrades the health. It is still repeated.
+    /// </summary>
     public const int AlarmingInterruptions = 5;
 
     /// <summary>The interval at which the other instances check a running job.</summary>
     public static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
 
-    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one instance.
+    // Longer than CheckInterval, so that another instance gets the next attempt. The failure may be specific to one
+    // instance.
     private static readonly TimeSpan s_headStart = TimeSpan.FromSeconds(3);
 
     public required string Name { get; set; }
@@ -33,14 +39,18 @@ internal sealed class RecurringJobState
 
     public required string TimeZone { get; set; }
 
-    /// <summary>Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.</summary>
+    /// <summary>
+    /// Gets or sets the time up to which all occurrences have started or were skipped. It never decreases.
+    /// </summary>
     public DateTimeOffset HandledUntil { get; set; }
 
     public bool IsPaused { get; set; }
 
     public DateTimeOffset? RequestedAt { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether an occurrence was skipped or given up since the last success.
+    /// </summary>
     public bool HasDropped { get; set; }
 
     public OpenOccurrence? Open { get; set; }
@@ -55,28 +65,62 @@ internal sealed class RecurringJobState
 
     public DateTimeOffset? NextRun() => IsPaused ? null : Schedule().Next(HandledUntil);
 
-    /// <summary>Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.</summary>
-    /// <remarks><see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.</remarks>
-    public DateTimeOffset? DueAt(DateTimeOffset now) => Open is null ? RequestedAt ?? NextRun() : Open.RetryAt ?? now + CheckInterval;
+    /// <summary>
+    /// Returns the time at which an instance must call <see cref="TryStart"/>; null if there is nothing to run.
+    /// </summary>
+    /// <remarks>
+    /// <see cref="JobStore"/> keeps this time in an index, and the schedulers sleep until the first time in that index.
+    /// </remarks>
+    public DateTimeOffset? DueAt(DateTimeOffset now)
+    {
+        if (Open is null)
+        {
+            return RequestedAt ?? NextRun();
+        }
 
-    /// <summary>Returns the time from which the job degrades the health, unless it makes progress; null for never.</summary>
+        return Open.RetryAt ?? now + CheckInterval;
+    }
+
+    /// <summary>
+    /// Returns the time from which the job degrades the health, unless it makes progress; null for never.
+    /// </summary>
     public DateTimeOffset? AlarmAt(RecurringJobOptions options)
-        => (HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions ? DateTimeOffset.UnixEpoch
-            : new[] { NextRun(), RequestedAt, Open?.RetryAt }.Min() + options.OverdueAfter;
+    {
+        if ((HasDropped && !IsPaused) || Open?.Interruptions >= AlarmingInterruptions)
+        {
+            return DateTimeOffset.UnixEpoch;
+        }
 
-    public RecurringJobStatus ToStatus() => new(Name, Argument, Cron, TimeZone, IsPaused, NextRun(),
-        Open is { Token: not 0 } ? [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History] : History);
+        DateTimeOffset?[] dueTimes = [NextRun(), RequestedAt, Open?.RetryAt];
+        return dueTimes.Min() + options.OverdueAfter;
+    }
+
+    public RecurringJobStatus ToStatus()
+    {
+        var runs = History;
+        if (Open is { Token: not 0 })
+        {
+            runs = [new(Open.Occurrence, Open.StartedAt, RecurringJobOutcome.Running), .. History];
+        }
+
+        return new RecurringJobStatus(Name, Argument, Cron, TimeZone, IsPaused, NextRun(), runs);
+    }
 
     public void Reschedule(string cron, string timeZone, DateTimeOffset now)
     {
-        if (cron != Cron || timeZone != TimeZone)
+        if (cron == Cron && timeZone == TimeZone)
         {
-            SkipUntil(now, now, "the schedule was changed");
-            (Cron, TimeZone) = (cron, timeZone);
+            return;
         }
+
+        SkipUntil(now, now, "the schedule was changed");
+        Cron = cron;
+        TimeZone = timeZone;
     }
 
-    /// <summary>Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.</summary>
+    /// <summary>
+    /// Starts an attempt if one is due. The caller holds the lease of the job, and may repeat the call.
+    /// </summary>
     /// <param name="token">The fencing token of the lease, which identifies the attempt.</param>
     /// <param name="instance">The id of the calling instance.</param>
     /// <param name="options">The options of the job.</param>
@@ -86,42 +130,70 @@ internal sealed class RecurringJobState
         if (Open is { Token: not 0 } abandoned && abandoned.Token != token)
         {
             // After an outage of Redis, the former holder may still be alive. It gets some time to record its outcome.
-            if (now < (abandoned.RetryAt ??= now + options.RetryDelay))
+            abandoned.RetryAt ??= now + options.RetryDelay;
+            if (now < abandoned.RetryAt)
             {
                 return false;
             }
+
             abandoned.Crashes++;
-            End(abandoned.Token, new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."), options, now);
+            End(
+                abandoned.Token,
+                new(RecurringJobOutcome.Interrupted, null, "The instance crashed or lost its connection."),
+                options,
+                now);
 
             abandoned.RetryAt = RetryTimeAfterCrash(abandoned, options, now);
         }
+
         SkipLateRetry(options, now);
         Open ??= TakeNext(options, now);
-        if (Open is null || now < Open.RetryAt + (Open.FailedOn == instance ? s_headStart : TimeSpan.Zero))
+        if (Open is null)
         {
             return false;
         }
-        (Open.Token, Open.StartedAt, Open.RetryAt) = (token, now, null);
+
+        var headStart = Open.FailedOn == instance ? s_headStart : TimeSpan.Zero;
+        if (now < Open.RetryAt + headStart)
+        {
+            return false;
+        }
+
+        Open.Token = token;
+        Open.StartedAt = now;
+        Open.RetryAt = null;
         Open.FirstToken ??= token;
         return true;
     }
 
-    /// <summary>Records the end of an attempt. Does nothing if it is already recorded, or if another attempt has started.</summary>
+    /// <summary>
+    /// Records the end of an attempt. Does nothing if it is already recorded, or if another attempt has started.
+    /// </summary>
     public void End(long token, AttemptResult result, RecurringJobOptions options, DateTimeOffset now)
     {
         if (Open is not { } open || open.Token != token)
         {
             return;
         }
-        open.Failures += result.Outcome == RecurringJobOutcome.Failed ? 1 : 0;
-        open.Interruptions += result.Outcome == RecurringJobOutcome.Interrupted ? 1 : 0;
-        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= (open.IsRequested ? 1 : options.MaxAttempts);
-        var outcome = result.Outcome == RecurringJobOutcome.Succeeded ? result.Outcome
-            : open.IsCancelled ? RecurringJobOutcome.Cancelled
-            : isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
+
+        if (result.Outcome == RecurringJobOutcome.Failed)
+        {
+            open.Failures++;
+        }
+        else if (result.Outcome == RecurringJobOutcome.Interrupted)
+        {
+            open.Interruptions++;
+        }
+
+        var outcome = OutcomeOf(open, result, options);
         Add(new(open.Occurrence, open.StartedAt, outcome, result.Duration, result.Error));
-        (open.Token, open.RetryAt, open.FailedOn) = (0, now + options.RetryDelay, result.Instance);
-        Open = outcome is RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted ? open : null;
+        open.Token = 0;
+        open.RetryAt = now + options.RetryDelay;
+        open.FailedOn = result.Instance;
+        if (outcome is not (RecurringJobOutcome.Failed or RecurringJobOutcome.Interrupted))
+        {
+            Open = null;
+        }
     }
 
     public void Cancel(DateTimeOffset now)
@@ -129,14 +201,25 @@ internal sealed class RecurringJobState
         RequestedAt = null;
         if (Open is { Token: 0 })
         {
-            Add(new(Open.Occurrence, now, RecurringJobOutcome.Cancelled, Error: "An operator cancelled the next attempt."));
+            Add(
+                new(
+                    Open.Occurrence,
+                    now,
+                    RecurringJobOutcome.Cancelled,
+                    Error: "An operator cancelled the next attempt."));
             Open = null;
         }
+
         Open?.IsCancelled = true;
     }
 
-    /// <summary>Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.</summary>
-    private static DateTimeOffset RetryTimeAfterCrash(OpenOccurrence crashed, RecurringJobOptions options, DateTimeOffset now)
+    /// <summary>
+    /// Returns the time at which the retry of a crashed run was due. The time of the crash is unknown.
+    /// </summary>
+    private static DateTimeOffset RetryTimeAfterCrash(
+        OpenOccurrence crashed,
+        RecurringJobOptions options,
+        DateTimeOffset now)
     {
         if (options.Missed != MissedOccurrences.Skip)
         {
@@ -158,11 +241,34 @@ internal sealed class RecurringJobState
             return;
         }
 
-        if (now - open.RetryAt > options.OverdueAfter + (open.FailedOn is null ? TimeSpan.Zero : s_headStart))
+        var headStart = open.FailedOn is null ? TimeSpan.Zero : s_headStart;
+        if (now - open.RetryAt > options.OverdueAfter + headStart)
         {
-            Add(new(open.Occurrence, now, RecurringJobOutcome.Skipped, Error: "The next attempt did not start in time."));
+            Add(
+                new(
+                    open.Occurrence,
+                    now,
+                    RecurringJobOutcome.Skipped,
+                    Error: "The next attempt did not start in time."));
             Open = null;
         }
+    }
+
+    private static RecurringJobOutcome OutcomeOf(OpenOccurrence open, AttemptResult result, RecurringJobOptions options)
+    {
+        if (result.Outcome == RecurringJobOutcome.Succeeded)
+        {
+            return result.Outcome;
+        }
+
+        if (open.IsCancelled)
+        {
+            return RecurringJobOutcome.Cancelled;
+        }
+
+        var maxAttempts = open.IsRequested ? 1 : options.MaxAttempts;
+        var isLast = options.AtMostOnce || open.Crashes >= MaxCrashes || open.Failures >= maxAttempts;
+        return isLast ? RecurringJobOutcome.GivenUp : result.Outcome;
     }
 
     private OpenOccurrence? TakeNext(RecurringJobOptions options, DateTimeOffset now)
@@ -172,13 +278,21 @@ internal sealed class RecurringJobState
             RequestedAt = null;
             return new() { Occurrence = Schedule().InZone(requested), IsRequested = true };
         }
+
         if (NextRun() is not { } next || next > now)
         {
             return null;
         }
-        var occurrence = options.Missed == MissedOccurrences.RunAll ? next : Schedule().Latest(HandledUntil, now) ?? next;
+
+        var occurrence = next;
+        if (options.Missed != MissedOccurrences.RunAll)
+        {
+            occurrence = Schedule().Latest(HandledUntil, now) ?? next;
+        }
+
         var isTooLate = options.Missed == MissedOccurrences.Skip && now - occurrence > options.OverdueAfter;
-        SkipUntil(isTooLate ? occurrence : occurrence.AddSeconds(-1), now, "they did not start in time");
+        var skippedUntil = isTooLate ? occurrence : occurrence.AddSeconds(-1);
+        SkipUntil(skippedUntil, now, "they did not start in time");
         HandledUntil = occurrence;
         return isTooLate ? null : new() { Occurrence = occurrence };
     }
@@ -188,16 +302,28 @@ internal sealed class RecurringJobState
         var schedule = Schedule();
         if (schedule.Latest(HandledUntil, until) is { } last)
         {
-            Add(new(schedule.Next(HandledUntil)!.Value, now, RecurringJobOutcome.Skipped,
-                Error: $"The occurrences up to {last:O} were skipped, because {reason}."));
+            var first = schedule.Next(HandledUntil)!.Value;
+            var error = $"The occurrences up to {last:O} were skipped, because {reason}.";
+            Add(new(first, now, RecurringJobOutcome.Skipped, Error: error));
         }
-        HandledUntil = until > HandledUntil ? until : HandledUntil;
+
+        if (until > HandledUntil)
+        {
+            HandledUntil = until;
+        }
     }
 
     private void Add(RecurringJobRun run)
     {
-        HasDropped = run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp
-            || (HasDropped && run.Outcome != RecurringJobOutcome.Succeeded);
+        if (run.Outcome is RecurringJobOutcome.Skipped or RecurringJobOutcome.GivenUp)
+        {
+            HasDropped = true;
+        }
+        else if (run.Outcome == RecurringJobOutcome.Succeeded)
+        {
+            HasDropped = false;
+        }
+
         History = [run, .. History.Take(MaxHistory - 1)];
         Added.Add(run);
     }
@@ -215,7 +341,9 @@ internal sealed class OpenOccurrence
     /// <summary>Gets or sets the fencing token of the running attempt; 0 between two attempts.</summary>
     public long Token { get; set; }
 
-    /// <summary>Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.</summary>
+    /// <summary>
+    /// Gets or sets the fencing token of the first attempt. It identifies the occurrence, and is higher in later ones.
+    /// </summary>
     public long? FirstToken { get; set; }
 
     public DateTimeOffset StartedAt { get; set; }
@@ -233,4 +361,8 @@ internal sealed class OpenOccurrence
 }
 
 /// <summary>The result of an attempt, as its instance saw it.</summary>
-internal sealed record AttemptResult(RecurringJobOutcome Outcome, TimeSpan? Duration, string? Error, Guid? Instance = null);
+internal sealed record AttemptResult(
+    RecurringJobOutcome Outcome,
+    TimeSpan? Duration,
+    string? Error,
+    Guid? Instance = null);

@@ -3,36 +3,78 @@ namespace AspireRedis.Coordination;
 /// <inheritdoc cref="IRecurringJobs"/>
 internal sealed class RecurringJobs(JobService service, JobStore store, IJobClock clock) : IRecurringJobs
 {
-    /// <summary>Gets or sets the jobs that the page for operators controls, although this process does not run them.</summary>
+    /// <summary>
+    /// Gets or sets the jobs that the page for operators controls, although this process does not run them.
+    /// </summary>
     public IEnumerable<JobDefinition> OfOtherServices { get; set; } = [];
 
     public async Task SetAsync(
-        string name, string argument, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancellationToken = default)
+        string name,
+        string argument,
+        string cron,
+        TimeZoneInfo? timeZone = null,
+        CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(argument);
-        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false)
-            ?? throw new ArgumentException($"This service has no job '{name}'. Add it with AddRecurringJob first.", nameof(name));
+
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            throw new ArgumentException(
+                $"This service has no job '{name}'. Add it with AddRecurringJob first.",
+                nameof(name));
+        }
+
+        // The constructor validates the expression and the time zone.
         var zone = (timeZone ?? job.Options.TimeZone).Id;
         _ = new CronSchedule(cron, zone, name);
+
         await store.SetAsync(job, argument, cron, zone, cancellationToken).ConfigureAwait(false);
         service.Schedulers.GetValueOrDefault(name)?.Wake();
     }
 
     public Task<bool> RemoveAsync(string name, string argument, CancellationToken cancellationToken = default)
-        => ChangeAsync(name, argument ?? throw new ArgumentNullException(nameof(argument)), null, cancellationToken);
+    {
+        ArgumentNullException.ThrowIfNull(argument);
+        return ChangeAsync(name, argument, change: null, cancellationToken);
+    }
 
-    public async Task<RecurringJobStatus?> GetAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
-        => await FindAsync(name, argument, cancellationToken).ConfigureAwait(false) is null ? null
-            : (await store.GetAsync(RecurringJobState.IdOf(name, argument), cancellationToken).ConfigureAwait(false))?.ToStatus();
+    public async Task<RecurringJobStatus?> GetAsync(
+        string name,
+        string? argument = null,
+        CancellationToken cancellationToken = default)
+    {
+        var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return null;
+        }
+
+        var id = RecurringJobState.IdOf(name, argument);
+        var state = await store.GetAsync(id, cancellationToken).ConfigureAwait(false);
+        return state?.ToStatus();
+    }
 
     public async Task<IReadOnlyList<RecurringJobStatus>> ListAsync(CancellationToken cancellationToken = default)
-        => [.. (await Task.WhenAll(store.Jobs.Select(job => GetAsync(job.Name, null, cancellationToken))).ConfigureAwait(false))
-            .OfType<RecurringJobStatus>()];
+    {
+        var reads = store.Jobs.Select(job => GetAsync(job.Name, argument: null, cancellationToken));
+        var statuses = await Task.WhenAll(reads).ConfigureAwait(false);
+        return [.. statuses.OfType<RecurringJobStatus>()];
+    }
 
     public async Task<Page<RecurringJobStatus>?> ListByNameAsync(
-        string name, string? cursor = null, CancellationToken cancellationToken = default)
-        => await FindAsync(name, null, cancellationToken).ConfigureAwait(false) is not null
-            ? await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false) : null;
+        string name,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
+    {
+        var job = await FindAsync(name, argument: null, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return null;
+        }
+
+        return await store.ListAsync(name, cursor, cancellationToken).ConfigureAwait(false);
+    }
 
     public Task<bool> RunNowAsync(string name, string? argument = null, CancellationToken cancellationToken = default)
         => ChangeAsync(name, argument, (state, now) => state.RequestedAt ??= now, cancellationToken);
@@ -47,11 +89,19 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         => ChangeAsync(name, argument, (state, _) => state.IsPaused = false, cancellationToken);
 
     public async Task<bool> ChangeAsync(
-        string name, string? argument, Action<RecurringJobState, DateTimeOffset>? change, CancellationToken cancellationToken)
+        string name,
+        string? argument,
+        Action<RecurringJobState, DateTimeOffset>? change,
+        CancellationToken cancellationToken)
     {
         var job = await FindAsync(name, argument, cancellationToken).ConfigureAwait(false);
+        if (job is null)
+        {
+            return false;
+        }
+
         var id = RecurringJobState.IdOf(name, argument);
-        var exists = job is not null && await store.ChangeAsync(job, id, change, null, cancellationToken).ConfigureAwait(false);
+        var exists = await store.ChangeAsync(job, id, change, cancellationToken).ConfigureAwait(false);
         service.Schedulers.GetValueOrDefault(name)?.Wake();
         return exists;
     }
@@ -59,16 +109,19 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
     private async Task<JobDefinition?> FindAsync(string name, string? argument, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
+
         if (!service.Schedulers.TryGetValue(name, out var scheduler))
         {
             return OfOtherServices.FirstOrDefault(job => job.Name == name);
         }
+
         if (argument is null)
         {
             // The scheduler may not have stored the job yet.
             var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
             await store.DeclareAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
         }
+
         return scheduler.Job;
     }
 }

@@ -3,15 +3,15 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Tracks whether Redis replies to the limiters in time. While it does not, only one caller per <see cref="Pause"/> calls Redis, so that
-/// the others do not have to wait. Safe for concurrent use.
+/// Tracks whether Redis replies to the limiters in time. While it does not, only one caller per <see cref="Pause"/>
+/// calls Redis, so that the others do not have to wait. Safe for concurrent use.
 /// </summary>
 internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
 {
     /// <summary>The time between two attempts to call Redis while it is unavailable.</summary>
     public static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
 
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private long _lastAnswer;
     private long _retryAt;
     private volatile bool _isUnavailable;
@@ -23,13 +23,15 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return true;
         }
-        lock (_gate)
+
+        lock (_lock)
         {
             var isDue = clock.GetTimestamp() >= _retryAt;
             if (isDue)
             {
                 SetRetry();
             }
+
             return isDue;
         }
     }
@@ -39,7 +41,7 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         Volatile.Write(ref _lastAnswer, clock.GetTimestamp());
         if (_isUnavailable)
         {
-            lock (_gate)
+            lock (_lock)
             {
                 if (_isUnavailable)
                 {
@@ -60,13 +62,16 @@ internal sealed class RedisAvailability(TimeProvider clock, ILogger logger)
         {
             return;
         }
-        lock (_gate)
+
+        lock (_lock)
         {
             SetRetry();
             if (!_isUnavailable)
             {
                 _isUnavailable = true;
-                logger.LogWarning("Redis is unavailable for rate limits: {Reason}. Each limit applies its WhenUnavailable setting until Redis is available again.",
+                logger.LogWarning(
+                    "Redis is unavailable for rate limits: {Reason}. "
+                    + "Each limit applies its WhenUnavailable setting until Redis is available again.",
                     exception is OperationCanceledException ? "no reply in time" : exception.Message);
             }
         }

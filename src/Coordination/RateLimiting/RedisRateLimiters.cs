@@ -17,6 +17,7 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     private readonly TimeProvider _clock;
     private readonly ILogger _logger;
     private readonly LeaseTelemetry _leaseTelemetry;
+
     // One per shard, because a shard can be unavailable while the others respond.
     private readonly ConcurrentDictionary<int, RedisAvailability> _availabilities = new();
     private readonly ConcurrentDictionary<string, RateLimitMetrics> _metrics = new(StringComparer.Ordinal);
@@ -29,7 +30,10 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     /// <param name="deployment">The deployment that stores the permits in use.</param>
     /// <param name="clock">The clock for timeouts and delays in this process; null for the system clock.</param>
     /// <param name="logger">The logger; null to disable logging.</param>
-    public RedisRateLimiters(RedisDeployment deployment, TimeProvider? clock = null, ILogger<RedisRateLimiters>? logger = null)
+    public RedisRateLimiters(
+        RedisDeployment deployment,
+        TimeProvider? clock = null,
+        ILogger<RedisRateLimiters>? logger = null)
     {
         ArgumentNullException.ThrowIfNull(deployment);
         _deployment = deployment;
@@ -47,18 +51,31 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
         limit.Validate();
         var metrics = _metrics.GetOrAdd(limit.Policy, static policy => new RateLimitMetrics(policy));
         var key = KeyOf(limit.Policy, partition);
-        RedisAvailability Availability() => _availabilities.GetOrAdd(
-            _deployment.PrimaryOf((RedisKey)key).Index, static (_, all) => new RedisAvailability(all._clock, all._logger), this);
-        return limit switch
+        Func<RedisAvailability> availability = () => AvailabilityOf(key);
+        if (limit is TimedRateLimit timed)
         {
             // The key includes the type of limit, because a script cannot read the state of another type.
-            TimedRateLimit timed => new TimedRateLimiter(
-                _deployment, _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script)), timed, $"{key}:{timed.Script.Name}",
-                Availability, _locals, metrics, _clock, _logger),
-            ConcurrencyLimit concurrency => new ConcurrencyRateLimiter(
-                _queues.GetOrAdd(concurrency.PermitLimit, QueueOf), concurrency, key, Availability, _locals, metrics, _clock),
-            _ => throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit)),
-        };
+            var timedKey = $"{key}:{timed.Script.Name}";
+            var group = _groups.GetOrAdd(timed.Script, static script => new ScriptGroup(script));
+            return new TimedRateLimiter(
+                _deployment,
+                group,
+                timed,
+                timedKey,
+                availability,
+                _locals,
+                metrics,
+                _clock,
+                _logger);
+        }
+
+        if (limit is ConcurrencyLimit concurrency)
+        {
+            var queue = _queues.GetOrAdd(concurrency.PermitLimit, QueueOf);
+            return new ConcurrencyRateLimiter(queue, concurrency, key, availability, _locals, metrics, _clock);
+        }
+
+        throw new ArgumentException($"{limit.GetType().Name} is not a supported type of rate limit.", nameof(limit));
     }
 
     /// <inheritdoc/>
@@ -70,18 +87,22 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     /// <inheritdoc/>
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
+    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
+        RedisRateLimit limit,
+        Func<TResource, string> partition)
     {
         ArgumentNullException.ThrowIfNull(limit);
         ArgumentNullException.ThrowIfNull(partition);
         ObjectDisposedException.ThrowIf(_disposed, this);
         limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(resource => Partition(limit, partition(resource)), StringComparer.Ordinal);
+        return PartitionedRateLimiter.Create<TResource, string>(
+            resource => Partition(limit, partition(resource)),
+            StringComparer.Ordinal);
     }
 
     /// <summary>
-    /// Stops the limiters. Callers that are waiting for a concurrency limit get an <see cref="ObjectDisposedException"/>. Acquired leases
-    /// remain valid.
+    /// Stops the limiters. Callers that are waiting for a concurrency limit get an
+    /// <see cref="ObjectDisposedException"/>. Acquired leases remain valid.
     /// </summary>
     public async ValueTask DisposeAsync()
     {
@@ -91,15 +112,29 @@ public sealed class RedisRateLimiters : IRateLimiters, IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c>. Customers may choose partition names. A name that is
-    /// long or has unusual characters is therefore replaced by <c>~</c> and its SHA-256 hash.
+    /// Returns the key prefix of a partition, <c>ratelimit:POLICY:{PARTITION}</c>. Customers may choose partition
+    /// names. A name that is long or has unusual characters is therefore replaced by <c>~</c> and its SHA-256 hash.
     /// </summary>
     internal static string KeyOf(string policy, string partition)
     {
         var isPlain = partition.Length is > 0 and <= MaxPlainPartition
             && partition.All(c => char.IsAsciiLetterOrDigit(c) || "-_.:@%/+=".Contains(c, StringComparison.Ordinal));
-        var name = isPlain ? partition : $"~{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(partition)))}";
-        return $"ratelimit:{policy}:{{{name}}}";
+        if (isPlain)
+        {
+            return $"ratelimit:{policy}:{{{partition}}}";
+        }
+
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(partition));
+        return $"ratelimit:{policy}:{{~{Convert.ToHexStringLower(hash)}}}";
+    }
+
+    private RedisAvailability AvailabilityOf(RedisKey key)
+    {
+        var shard = _deployment.PrimaryOf(key).Index;
+        return _availabilities.GetOrAdd(
+            shard,
+            static (_, owner) => new RedisAvailability(owner._clock, owner._logger),
+            this);
     }
 
     private LeaseQueue QueueOf(int permitLimit)

@@ -6,12 +6,20 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces a <see cref="TimedRateLimit"/> for one partition. Callers in this process are served in order of arrival. A rejection from
-/// Redis includes the time until permits are available, and the limiter does not call Redis again before then.
+/// Enforces a <see cref="TimedRateLimit"/> for one partition. Callers in this process are served in order of arrival. A
+/// rejection from Redis includes the time until permits are available, and the limiter does not call Redis again before
+/// then.
 /// </summary>
 internal sealed class TimedRateLimiter(
-    RedisDeployment deployment, ScriptGroup group, TimedRateLimit limit, string key, Func<RedisAvailability> availabilityOf,
-    LocalLimits locals, RateLimitMetrics metrics, TimeProvider clock, ILogger logger)
+    RedisDeployment deployment,
+    ScriptGroup group,
+    TimedRateLimit limit,
+    string key,
+    Func<RedisAvailability> availabilityOf,
+    LocalLimits locals,
+    RateLimitMetrics metrics,
+    TimeProvider clock,
+    ILogger logger)
     : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
 {
     // Task.Delay has a maximum duration, so the limiter divides long waits.
@@ -19,8 +27,8 @@ internal sealed class TimedRateLimiter(
 
     private static readonly TimeSpan s_blockLifetime = TimeSpan.FromSeconds(1);
 
-    // A caller that floods the service is rejected without a call to Redis. If rejections were reused for longer, callers would miss
-    // permits that others have returned in the meantime.
+    // A caller that floods the service is rejected without a call to Redis. If rejections were reused for longer,
+    // callers would miss permits that others have returned in the meantime.
     private static readonly TimeSpan s_refusalLifetime = TimeSpan.FromMilliseconds(100);
 
     private readonly RedisKey[] _keys = [key];
@@ -36,34 +44,56 @@ internal sealed class TimedRateLimiter(
         {
             return block.Decision;
         }
-        if (!reserve && _refusal is { } refusal && permits >= refusal.Permits)
+
+        if (reserve || _refusal is not { } refusal || permits < refusal.Permits)
         {
-            var age = Clock.GetElapsedTime(refusal.Asked);
-            if (age < s_refusalLifetime && refusal.Decision.RetryAfter - age is { } left && left > TimeSpan.Zero)
-            {
-                return refusal.Decision with { RetryAfter = left };
-            }
+            return null;
         }
+
+        var age = Clock.GetElapsedTime(refusal.SentAt);
+        var retryAfter = refusal.Decision.RetryAfter - age;
+        if (age < s_refusalLifetime && retryAfter > TimeSpan.Zero)
+        {
+            return refusal.Decision with { RetryAfter = retryAfter };
+        }
+
         return null;
     }
 
-    protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
+    protected override async ValueTask<RateLimitDecision> AskAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken)
     {
-        var asked = Clock.GetTimestamp();
+        var sentAt = Clock.GetTimestamp();
         RedisValue last = reserve && limit.CanReserve ? "1" : RedisValue.EmptyString;
+
         // Only one caller at a time takes a block, so that the limiter never holds two blocks.
-        var decision = permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0
-            ? await TakeBlockAsync(permits, last).WaitAsync(limit.DecisionTimeout, Clock, cancellationToken).ConfigureAwait(false)
-            : DecisionOf(await CallAsync(permits, last, cancellationToken).ConfigureAwait(false));
+        RateLimitDecision decision;
+        if (permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0)
+        {
+            decision = await TakeBlockAsync(permits, last)
+                .WaitAsync(limit.DecisionTimeout, Clock, cancellationToken)
+                .ConfigureAwait(false);
+        }
+        else
+        {
+            var reply = await CallAsync(permits, last, cancellationToken).ConfigureAwait(false);
+            decision = DecisionOf(reply);
+        }
+
         if (decision is { IsPermitted: false, IsReserved: false })
         {
-            _refusal = new Refusal(permits, decision, asked);
+            _refusal = new Refusal(permits, decision, sentAt);
         }
+
         return decision;
     }
 
     protected override async Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+        PermitWaiter waiter,
+        RateLimitDecision refusal,
+        CancellationToken cancellationToken)
     {
         bool isServed;
         lock (Gate)
@@ -71,12 +101,17 @@ internal sealed class TimedRateLimiter(
             isServed = _isServing;
             _isServing = true;
         }
+
         if (!isServed)
         {
-            _ = Background.Start(() => ServeAsync(limit.CanReserve ? TimeSpan.Zero : refusal.RetryAfter ?? TimeSpan.Zero));
+            var delay = limit.CanReserve ? TimeSpan.Zero : refusal.RetryAfter ?? TimeSpan.Zero;
+            _ = Background.Start(() => ServeAsync(delay));
         }
+
         using var timeout = new CancellationTokenSource(limit.QueueTimeout, Clock);
-        var onCancelled = cancellationToken.UnsafeRegister((_, token) => Withdraw(waiter, w => w.TryCancel(token)), null);
+        var onCancelled = cancellationToken.UnsafeRegister(
+            (_, token) => Withdraw(waiter, w => w.TryCancel(token)),
+            null);
         await using var onCancelledScope = onCancelled.ConfigureAwait(false);
         var onTimeout = timeout.Token.UnsafeRegister(_ => Withdraw(waiter, w => w.TryDecide(refusal)), null);
         await using var onTimeoutScope = onTimeout.ConfigureAwait(false);
@@ -112,23 +147,26 @@ internal sealed class TimedRateLimiter(
     }
 
     /// <summary>
-    /// Takes permits for a caller, and a block of extra permits for later callers. The call continues if the caller stops waiting, because
-    /// later callers can still use the block.
+    /// Takes permits for a caller, and a block of extra permits for later callers. The call continues if the caller
+    /// stops waiting, because later callers can still use the block.
     /// </summary>
     private async Task<RateLimitDecision> TakeBlockAsync(int permits, RedisValue last)
     {
         try
         {
             var ahead = _block is { IsEmpty: false } ? 0 : limit.BlockSize - permits;
-            var reply = await group.CallAsync(deployment, _keys, limit.Arguments(permits, last, ahead)).ConfigureAwait(false);
+            var reply = await group.CallAsync(deployment, _keys, limit.Arguments(permits, last, ahead))
+                .ConfigureAwait(false);
             var decision = DecisionOf(reply);
             if (decision.ExtraPermits > 0)
             {
                 var block = new PermitBlock(decision.ExtraPermits, decision);
                 _block = block;
+
                 // Outside the caller's trace, which would otherwise last until the permits are returned.
                 _ = Background.Start(() => ReturnUnusedAsync(block));
             }
+
             return decision;
         }
         finally
@@ -140,7 +178,8 @@ internal sealed class TimedRateLimiter(
     private async Task ReturnUnusedAsync(PermitBlock block)
     {
         await Task.Delay(s_blockLifetime, Clock).ConfigureAwait(false);
-        if (block.TakeAll() is var unused and > 0)
+        var unused = block.TakeAll();
+        if (unused > 0)
         {
             await ReturnAsync(unused, block.Decision.Ticket).ConfigureAwait(false);
         }
@@ -158,9 +197,11 @@ internal sealed class TimedRateLimiter(
             {
                 return;
             }
+
             // The next caller may need fewer permits, which can be available sooner.
             _sleep?.Cancel();
         }
+
         end(waiter);
     }
 
@@ -179,7 +220,7 @@ internal sealed class TimedRateLimiter(
                 }
                 else if (decision.IsPermitted || decision.Source != RateLimitSource.Redis)
                 {
-                    Give(permits, decision);
+                    Deliver(permits, decision);
                 }
                 else
                 {
@@ -189,17 +230,22 @@ internal sealed class TimedRateLimiter(
         }
         catch (Exception e)
         {
-            logger.LogWarning(e, "Rejected all callers waiting for the rate limit {Policy}, because of an unexpected error.", limit.Policy);
+            logger.LogWarning(
+                e,
+                "Rejected all callers waiting for the rate limit {Policy}, because of an unexpected error.",
+                limit.Policy);
             lock (Gate)
             {
                 _isServing = false;
             }
+
             RefuseWaiting();
         }
     }
 
     /// <summary>
-    /// Returns the number of permits that the first caller needs. If no caller is waiting, marks this loop as ended and returns null.
+    /// Returns the number of permits that the first caller needs. If no caller is waiting, marks this loop as ended and
+    /// returns null.
     /// </summary>
     private int? NextPermits()
     {
@@ -212,28 +258,35 @@ internal sealed class TimedRateLimiter(
     }
 
     /// <summary>
-    /// Returns the first waiting caller that needs exactly this number of permits, or any number if <paramref name="permits"/> is null.
-    /// Returns null if there is no such caller.
+    /// Returns the first waiting caller that needs exactly this number of permits, or any number if
+    /// <paramref name="permits"/> is null. Returns null if there is no such caller.
     /// </summary>
-    private PermitWaiter? Next(int? permits) => Waiting.Values.FirstOrDefault(w => permits is null || w.Permits == permits);
+    private PermitWaiter? Next(int? permits)
+        => Waiting.Values.FirstOrDefault(waiter => permits is null || waiter.Permits == permits);
 
     /// <summary>
-    /// Waits until reserved permits are available, and passes them to the first caller that needs this number of permits. If there is none,
-    /// returns the permits to Redis.
+    /// Waits until reserved permits are available, and passes them to the first caller that needs this number of
+    /// permits. If there is none, returns the permits to Redis.
     /// </summary>
     private async Task UseReservationAsync(int permits, RateLimitDecision reservation)
     {
-        var reserved = Clock.GetTimestamp();
-        TimeSpan left;
-        while ((left = reservation.RetryAfter!.Value - Clock.GetElapsedTime(reserved)) > TimeSpan.Zero)
+        var reservedAt = Clock.GetTimestamp();
+        while (true)
         {
-            if (!await SleepAsync(left, permits).ConfigureAwait(false))
+            var remaining = reservation.RetryAfter!.Value - Clock.GetElapsedTime(reservedAt);
+            if (remaining <= TimeSpan.Zero)
+            {
+                break;
+            }
+
+            if (!await SleepAsync(remaining, permits).ConfigureAwait(false))
             {
                 await ReturnAsync(permits, reservation.Ticket).ConfigureAwait(false);
                 return;
             }
         }
-        Give(permits, reservation with { IsPermitted = true, IsReserved = false, RetryAfter = null });
+
+        Deliver(permits, reservation with { IsPermitted = true, IsReserved = false, RetryAfter = null });
     }
 
     /// <summary>Waits for the given time, or until a caller leaves the queue.</summary>
@@ -247,22 +300,27 @@ internal sealed class TimedRateLimiter(
             {
                 return false;
             }
+
             _sleep = woken;
         }
+
         // Timers have a resolution of 1 ms. If the time were rounded down, the limiter would call Redis too early.
-        var whole = TimeSpan.FromMilliseconds(Math.Ceiling(Math.Min(wait.TotalMilliseconds, s_maxSleep.TotalMilliseconds)));
-        await Task.Delay(whole, Clock, woken.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var milliseconds = Math.Min(wait.TotalMilliseconds, s_maxSleep.TotalMilliseconds);
+        var delay = TimeSpan.FromMilliseconds(Math.Ceiling(milliseconds));
+        await Task.Delay(delay, Clock, woken.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (Gate)
         {
             _sleep = null;
         }
+
         return true;
     }
 
     /// <summary>
-    /// Passes a decision to the first caller that needs this number of permits. If there is none, returns the permits to Redis.
+    /// Passes a decision to the first caller that needs this number of permits. If there is none, returns the permits
+    /// to Redis.
     /// </summary>
-    private void Give(int permits, RateLimitDecision decision)
+    private void Deliver(int permits, RateLimitDecision decision)
     {
         PermitWaiter? waiter;
         lock (Gate)
@@ -273,6 +331,7 @@ internal sealed class TimedRateLimiter(
                 Remove(waiter);
             }
         }
+
         if (waiter is not null)
         {
             waiter.TryDecide(decision);
@@ -291,7 +350,11 @@ internal sealed class TimedRateLimiter(
         }
         catch (Exception e)
         {
-            logger.LogDebug(e, "Could not return {Permits} unused permits of the rate limit {Policy}.", permits, limit.Policy);
+            logger.LogDebug(
+                e,
+                "Could not return {Permits} unused permits of the rate limit {Policy}.",
+                permits,
+                limit.Policy);
         }
     }
 
@@ -306,7 +369,10 @@ internal sealed class TimedRateLimiter(
 
         public bool IsEmpty => Volatile.Read(ref _left) == 0;
 
-        /// <summary>Takes permits from the block. Returns false if too few permits are left, or if <paramref name="count"/> is 0.</summary>
+        /// <summary>
+        /// Takes permits from the block. Returns false if too few permits are left, or if <paramref name="count"/> is
+        /// 0.
+        /// </summary>
         public bool TryTake(int count)
         {
             var left = Volatile.Read(ref _left);
@@ -317,13 +383,15 @@ internal sealed class TimedRateLimiter(
                 {
                     return true;
                 }
+
                 left = seen;
             }
+
             return false;
         }
 
         public int TakeAll() => Interlocked.Exchange(ref _left, 0);
     }
 
-    private sealed record Refusal(int Permits, RateLimitDecision Decision, long Asked);
+    private sealed record Refusal(int Permits, RateLimitDecision Decision, long SentAt);
 }

@@ -5,30 +5,32 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds back new commands.
+/// Moves the shared connections from the old primary to the new one. Meanwhile, <see cref="PrimaryRoute.Gate"/> holds
+/// back new commands.
 /// </summary>
 /// <remarks>
-/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all earlier commands have
-/// been answered. Then the sockets are closed, and the clients reconnect to the new primary.
+/// First, each connection sends <c>ROLE</c> to the old primary. Redis replies in order, so this reply shows that all
+/// earlier commands have been answered. Then the sockets are closed, and the clients reconnect to the new primary.
 /// <para>
-/// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a failover, it may be
-/// dead, frozen or unreachable. Commands that it does not answer promptly are abandoned. Otherwise, it could still execute buffered
-/// commands when it resumes after a pause.
+/// In a planned switchover, the old primary is still running, and is polled until it reports its demotion. After a
+/// failover, it may be dead, frozen or unreachable. Commands that it does not answer promptly are abandoned. Otherwise,
+/// it could still execute buffered commands when it resumes after a pause.
 /// </para>
 /// </remarks>
 /// <param name="route">The route that the connections follow.</param>
 /// <param name="planned">true for a planned switchover.</param>
 /// <param name="logger">The logger.</param>
 /// <param name="renew">
-/// true to reconnect even if the node is the same. A client that last saw the node as a replica refuses to send writes to it, and rechecks
-/// its role only once a minute.
+/// true to reconnect even if the node is the same. A client that last saw the node as a replica refuses to send writes
+/// to it, and rechecks its role only once a minute.
 /// </param>
 internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILogger logger, bool renew = false)
 {
-    private static readonly TimeSpan s_bound = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_stepTimeout = TimeSpan.FromSeconds(1);
+
     // A running server answers within this time. A frozen one must not delay commands for longer.
-    private static readonly TimeSpan s_lastAnswers = TimeSpan.FromMilliseconds(25);
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_failoverDrainTimeout = TimeSpan.FromMilliseconds(25);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>Points the route to another node, and moves the connections there in the background.</summary>
     public static void Begin(PrimaryRoute route, EndPoint former, EndPoint node, bool planned, ILogger logger)
@@ -58,6 +60,7 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 route.Fence(dedicated: !planned);
             }
+
             await Task.WhenAll(route.Attached.Select(WaitForNewPrimaryAsync)).ConfigureAwait(false);
         }
         finally
@@ -65,10 +68,11 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             // Open the gate even after an error. Some commands may then fail, but none waits forever.
             route.OpenGate();
         }
+
         if (planned)
         {
             // Give the dedicated connections time to receive their last replies.
-            await Task.Delay(s_bound, route.Clock).ConfigureAwait(false);
+            await Task.Delay(s_stepTimeout, route.Clock).ConfigureAwait(false);
             route.Fence(dedicated: true);
         }
     }
@@ -76,8 +80,8 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
     /// <summary>Waits until the old primary has answered all commands or the connection is lost.</summary>
     private async Task DrainAsync(IConnectionMultiplexer connection)
     {
-        var began = route.Clock.GetTimestamp();
-        var bound = planned ? s_bound : s_lastAnswers;
+        var start = route.Clock.GetTimestamp();
+        var timeout = planned ? s_stepTimeout : s_failoverDrainTimeout;
         try
         {
             if (!planned && !connection.IsConnected)
@@ -85,10 +89,22 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
                 // No command is waiting for a reply. The client sends its queued commands after it reconnects.
                 return;
             }
-            while (bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero
-                && await IsPrimaryAsync(connection, left).ConfigureAwait(false) && planned)
+
+            while (true)
             {
-                await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
+                var remaining = timeout - route.Clock.GetElapsedTime(start);
+                if (remaining <= TimeSpan.Zero)
+                {
+                    return;
+                }
+
+                var isPrimary = await IsPrimaryAsync(connection, remaining).ConfigureAwait(false);
+                if (!isPrimary || !planned)
+                {
+                    return;
+                }
+
+                await Task.Delay(s_pollInterval, route.Clock).ConfigureAwait(false);
             }
         }
         catch (Exception e)
@@ -100,17 +116,23 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
 
     /// <summary>Waits until the connection leads to the new primary.</summary>
     /// <remarks>
-    /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose them, and their
-    /// outcome would be unknown.
+    /// The client takes a moment to notice that its socket was closed. Until then, it would accept commands and lose
+    /// them, and their outcome would be unknown.
     /// </remarks>
     private async Task WaitForNewPrimaryAsync(IConnectionMultiplexer connection)
     {
-        var began = route.Clock.GetTimestamp();
-        while (s_bound - route.Clock.GetElapsedTime(began) is var left && left > TimeSpan.Zero)
+        var start = route.Clock.GetTimestamp();
+        while (true)
         {
+            var remaining = s_stepTimeout - route.Clock.GetElapsedTime(start);
+            if (remaining <= TimeSpan.Zero)
+            {
+                return;
+            }
+
             try
             {
-                if (await IsPrimaryAsync(connection, left).ConfigureAwait(false))
+                if (await IsPrimaryAsync(connection, remaining).ConfigureAwait(false))
                 {
                     return;
                 }
@@ -123,10 +145,14 @@ internal sealed class ConnectionMigration(PrimaryRoute route, bool planned, ILog
             {
                 // The command was sent on the closed socket, or the client refused to send it.
             }
-            await Task.Delay(s_look, route.Clock).ConfigureAwait(false);
+
+            await Task.Delay(s_pollInterval, route.Clock).ConfigureAwait(false);
         }
     }
 
-    private static async Task<bool> IsPrimaryAsync(IConnectionMultiplexer connection, TimeSpan bound)
-        => (string?)(await connection.GetDatabase().ExecuteAsync("ROLE").WaitAsync(bound).ConfigureAwait(false))[0] == "master";
+    private static async Task<bool> IsPrimaryAsync(IConnectionMultiplexer connection, TimeSpan timeout)
+    {
+        var role = await connection.GetDatabase().ExecuteAsync("ROLE").WaitAsync(timeout).ConfigureAwait(false);
+        return (string?)role[0] == "master";
+    }
 }

@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Calculates the Redis Cluster slot of a key: the CRC16 (XMODEM) of the key, modulo 16384. If the key has a hash tag, such as
-/// <c>{user1}</c>, only the text in the braces counts. See
+/// Calculates the Redis Cluster slot of a key: the CRC16 (XMODEM) of the key, modulo 16384. If the key has a hash tag,
+/// such as <c>{user1}</c>, only the text in the braces counts. See
 /// https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/#key-distribution-model.
 /// </summary>
 internal static class KeySlot
@@ -13,7 +13,7 @@ internal static class KeySlot
     /// <summary>The number of slots in every cluster.</summary>
     public const int Count = 16384;
 
-    private static readonly ushort[] s_table = Table();
+    private static readonly ushort[] s_table = CreateTable();
 
     /// <summary>Returns the slot of a key, starting at 0.</summary>
     public static int Of(RedisKey key) => Of((byte[]?)key);
@@ -22,17 +22,20 @@ internal static class KeySlot
     public static int Of(ReadOnlySpan<byte> key)
     {
         var open = key.IndexOf((byte)'{');
-        if (open >= 0 && key[(open + 1)..].IndexOf((byte)'}') is var length and > 0)
+        var length = open < 0 ? 0 : key[(open + 1)..].IndexOf((byte)'}');
+        if (length > 0)
         {
             key = key.Slice(open + 1, length);
         }
+
         return Crc16(key) % Count;
     }
 
     /// <summary>Returns a key in one of the wanted slots.</summary>
     /// <param name="isWanted">A function that returns true for each wanted slot. There must be at least one.</param>
     public static string AnyKey(Func<int, bool> isWanted)
-        => Enumerable.Range(0, int.MaxValue).Select(i => i.ToString(CultureInfo.InvariantCulture))
+        => Enumerable.Range(0, int.MaxValue)
+            .Select(number => number.ToString(CultureInfo.InvariantCulture))
             .First(key => isWanted(Of((RedisKey)key)));
 
     /// <summary>Returns the CRC16 checksum with polynomial 0x1021 and initial value 0, not reflected.</summary>
@@ -43,10 +46,11 @@ internal static class KeySlot
         {
             crc = ((crc << 8) ^ s_table[((crc >> 8) ^ b) & 0xFF]) & 0xFFFF;
         }
+
         return (ushort)crc;
     }
 
-    private static ushort[] Table()
+    private static ushort[] CreateTable()
     {
         var table = new ushort[256];
         for (var i = 0; i < table.Length; i++)
@@ -56,8 +60,10 @@ internal static class KeySlot
             {
                 crc = (crc & 0x8000) != 0 ? (crc << 1) ^ 0x1021 : crc << 1;
             }
+
             table[i] = (ushort)crc;
         }
+
         return table;
     }
 }

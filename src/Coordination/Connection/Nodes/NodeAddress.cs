@@ -5,8 +5,8 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Parses and resolves node addresses. Sentinels and servers report the host and the port separately. The host can be an IPv4 address, an
-/// IPv6 address or a name.
+/// Parses and resolves node addresses. Sentinels and servers report the host and the port separately. The host can be
+/// an IPv4 address, an IPv6 address or a name.
 /// </summary>
 internal static class NodeAddress
 {
@@ -14,9 +14,19 @@ internal static class NodeAddress
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(1);
 
     public static EndPoint? Parse(string? host, string? port)
-        => string.IsNullOrEmpty(host) || !ushort.TryParse(port, out var number) ? null
-            : IPAddress.TryParse(host, out var address) ? new IPEndPoint(address, number)
-            : new DnsEndPoint(host, number);
+    {
+        if (string.IsNullOrEmpty(host) || !ushort.TryParse(port, out var number))
+        {
+            return null;
+        }
+
+        if (IPAddress.TryParse(host, out var address))
+        {
+            return new IPEndPoint(address, number);
+        }
+
+        return new DnsEndPoint(host, number);
+    }
 
     public static (string Host, int Port) HostAndPort(EndPoint node) => node switch
     {
@@ -34,12 +44,20 @@ internal static class NodeAddress
     };
 
     /// <summary>
-    /// Resolves a node to an IP address, through the tunnel if there is one. A connected socket exposes only its IP address, so this
-    /// address is needed to identify the node later.
+    /// Resolves a node to an IP address, through the tunnel if there is one. A connected socket exposes only its IP
+    /// address, so this address is needed to identify the node later.
     /// </summary>
-    public static async ValueTask<EndPoint?> ResolveAsync(EndPoint node, Tunnel? tunnel, CancellationToken cancellationToken)
+    public static async ValueTask<EndPoint?> ResolveAsync(
+        EndPoint node,
+        Tunnel? tunnel,
+        CancellationToken cancellationToken)
     {
-        var target = tunnel is null ? node : await tunnel.GetSocketConnectEndpointAsync(node, cancellationToken).ConfigureAwait(false);
+        var target = node;
+        if (tunnel is not null)
+        {
+            target = await tunnel.GetSocketConnectEndpointAsync(node, cancellationToken).ConfigureAwait(false);
+        }
+
         return target is null ? null : await ResolveAsync(target, cancellationToken).ConfigureAwait(false);
     }
 
@@ -55,31 +73,40 @@ internal static class NodeAddress
             {
                 return await ResolveAsync(new DnsEndPoint(named.Host, named.Port), timeout.Token).ConfigureAwait(false);
             }
-            catch (Exception e) when (!cancellationToken.IsCancellationRequested && e is SocketException or OperationCanceledException)
+            catch (Exception e)
+                when (!cancellationToken.IsCancellationRequested && e is SocketException or OperationCanceledException)
             {
                 // The name may be valid only inside the nodes' own network.
                 return new IPEndPoint(named.Address, named.Port);
             }
         }
-        return node is DnsEndPoint name
-            ? await FindListeningAsync(await Dns.GetHostAddressesAsync(name.Host, name.AddressFamily, cancellationToken)
-                .ConfigureAwait(false), name.Port, cancellationToken).ConfigureAwait(false)
-            : node;
+
+        if (node is not DnsEndPoint name)
+        {
+            return node;
+        }
+
+        var addresses = await Dns.GetHostAddressesAsync(name.Host, name.AddressFamily, cancellationToken)
+            .ConfigureAwait(false);
+        return await FindListeningAsync(addresses, name.Port, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Returns the first address that accepts a connection. If none does, returns the first address in the list. A server may listen on
-    /// only one of its addresses. For example, <c>localhost</c> is both ::1 and 127.0.0.1.
+    /// Returns the first address that accepts a connection. If none does, returns the first address in the list. A
+    /// server may listen on only one of its addresses. For example, <c>localhost</c> is both ::1 and 127.0.0.1.
     /// </summary>
-    internal static async Task<IPEndPoint> FindListeningAsync(IPAddress[] addresses, int port, CancellationToken cancellationToken)
+    internal static async Task<IPEndPoint> FindListeningAsync(
+        IPAddress[] addresses,
+        int port,
+        CancellationToken cancellationToken)
     {
         if (addresses.Length > 1)
         {
             using var attempts = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
             attempts.CancelAfter(s_timeout);
             var token = attempts.Token;
-            await foreach (var attempt in Task.WhenEach(addresses.Select(a => TryConnectAsync(new IPEndPoint(a, port), token)))
-                .ConfigureAwait(false))
+            var connects = addresses.Select(address => TryConnectAsync(new IPEndPoint(address, port), token));
+            await foreach (var attempt in Task.WhenEach(connects).ConfigureAwait(false))
             {
                 if (await attempt.ConfigureAwait(false) is { } listening)
                 {
@@ -88,6 +115,7 @@ internal static class NodeAddress
                 }
             }
         }
+
         return new IPEndPoint(addresses[0], port);
     }
 
@@ -107,8 +135,8 @@ internal static class NodeAddress
 }
 
 /// <summary>
-/// The address of a node that also announces a host name. Clients connect to the name, and expect it in the node's certificate.
-/// Comparisons ignore the name, because other nodes report only the address.
+/// The address of a node that also announces a host name. Clients connect to the name, and expect it in the node's
+/// certificate. Comparisons ignore the name, because other nodes report only the address.
 /// </summary>
 internal sealed class NamedEndPoint(IPAddress address, int port, string host) : IPEndPoint(address, port)
 {

@@ -7,24 +7,26 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// The client for a single server or Sentinel. It connects when the first command is sent. After a failure, the next command
-/// reconnects. Safe for concurrent use.
+/// The client for a single server or Sentinel. It connects when the first command is sent. After a failure, the next
+/// command reconnects. Safe for concurrent use.
 /// </summary>
 /// <remarks>
-/// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and role changes.
+/// StackExchange.Redis is unsuitable here. It sends its own commands and reconnects silently, which hides restarts and
+/// role changes.
 /// </remarks>
 /// <param name="node">The node's own address, which its certificate must name.</param>
 /// <param name="reachedAt">The address to connect to; null to let the tunnel in the options choose it.</param>
 /// <param name="options">The credentials and TLS settings.</param>
 /// <param name="bound">The timeout for connecting and for each command.</param>
-internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound) : IAsyncDisposable
+internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, ConfigurationOptions options, TimeSpan bound)
+    : IAsyncDisposable
 {
     private const int KeepAliveSeconds = 10;
 
     // DiagnoseAsync uses a shorter timeout than commands do, so it has finished by the time a waiting command fails.
-    private static readonly TimeSpan s_check = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_diagnosisTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly SemaphoreSlim _turn = new(1);
+    private readonly SemaphoreSlim _commandLock = new(1);
     private RespStream? _stream;
 
     // The address of the latest connection attempt, for error messages.
@@ -36,19 +38,22 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     public string Name { get; } = EndPointCollection.ToString(node);
 
     /// <summary>
-    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials. Returns null if the
-    /// connection succeeds, the node is unavailable, or the call is cancelled.
+    /// Connects to a node, and returns the error if the TLS handshake fails or the node rejects the credentials.
+    /// Returns null if the connection succeeds, the node is unavailable, or the call is cancelled.
     /// </summary>
     /// <remarks>
-    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt failed, and the server
-    /// may not have been running at that time.
+    /// StackExchange.Redis does not reliably report these errors. It remembers only why its first connection attempt
+    /// failed, and the server may not have been running at that time.
     /// </remarks>
     /// <param name="options">The connection options, including the tunnel that maps addresses.</param>
     /// <param name="node">The node's own address.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    public static async Task<Exception?> DiagnoseAsync(ConfigurationOptions options, EndPoint node, CancellationToken cancellationToken)
+    public static async Task<Exception?> DiagnoseAsync(
+        ConfigurationOptions options,
+        EndPoint node,
+        CancellationToken cancellationToken)
     {
-        var link = new NodeLink(node, reachedAt: null, options, s_check);
+        var link = new NodeLink(node, reachedAt: null, options, s_diagnosisTimeout);
         await using var linkScope = link.ConfigureAwait(false);
         try
         {
@@ -69,18 +74,23 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     /// <summary>Sends a command and returns its reply: a string, a number, an array of replies, or null.</summary>
     /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<object?> ExecuteAsync(CancellationToken cancellationToken, params object[] command)
-        => (await PipelineAsync(cancellationToken, command).ConfigureAwait(false))[0];
+    {
+        var replies = await PipelineAsync(cancellationToken, command).ConfigureAwait(false);
+        return replies[0];
+    }
 
     /// <summary>
-    /// Sends commands and returns their replies. Never sends a command twice: if the connection was lost, this call fails, and the next
-    /// call reconnects.
+    /// Sends commands and returns their replies. Never sends a command twice: if the connection was lost, this call
+    /// fails, and the next call reconnects.
     /// </summary>
     /// <exception cref="RedisServerException">The node replied to a command with an error.</exception>
     /// <exception cref="IOException">The node cannot be reached.</exception>
     /// <exception cref="TimeoutException">The node did not reply in time.</exception>
-    public async Task<IReadOnlyList<object?>> PipelineAsync(CancellationToken cancellationToken, params object[][] commands)
+    public async Task<IReadOnlyList<object?>> PipelineAsync(
+        CancellationToken cancellationToken,
+        params object[][] commands)
     {
-        await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
+        await _commandLock.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {
             var stream = _stream ??= await OpenAsync(cancellationToken).ConfigureAwait(false);
@@ -93,11 +103,13 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         }
         finally
         {
-            _turn.Release();
+            _commandLock.Release();
         }
     }
 
-    /// <summary>Sends commands and returns their replies. Returns null if the node is unavailable or replies with an error.</summary>
+    /// <summary>
+    /// Sends commands and returns their replies. Returns null if the node is unavailable or replies with an error.
+    /// </summary>
     public async Task<IReadOnlyList<object?>?> TryAsync(CancellationToken cancellationToken, params object[][] commands)
     {
         try
@@ -111,8 +123,8 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
     }
 
     /// <summary>
-    /// Opens a separate connection, for exchanges that are more than a command and its reply, such as replication. The caller must
-    /// dispose the stream.
+    /// Opens a separate connection, for exchanges that are more than a command and its reply, such as replication. The
+    /// caller must dispose the stream.
     /// </summary>
     /// <inheritdoc cref="PipelineAsync" path="/exception"/>
     public async Task<RespStream> OpenAsync(CancellationToken cancellationToken)
@@ -138,36 +150,71 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         var timeout = NodeTls.ConnectTimeout(options, bound);
         deadline.CancelAfter(timeout);
         var tunnel = reachedAt is null ? options.Tunnel : null;
-        var socket = node is UnixDomainSocketEndPoint ? new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified)
-            : TcpSocket();
+        var socket = CreateSocket();
         var isInHandshake = false;
         try
         {
-            var address = _address = await NodeAddress.ResolveAsync(reachedAt ?? node, tunnel, deadline.Token).ConfigureAwait(false)
+            var address = await NodeAddress.ResolveAsync(
+                reachedAt ?? node,
+                tunnel,
+                deadline.Token).ConfigureAwait(false)
                 ?? node;
+            _address = address;
             options.BeforeSocketConnect?.Invoke(address, ConnectionType.None, socket);
             await socket.ConnectAsync(address, deadline.Token).ConfigureAwait(false);
-            var tunneled = tunnel is null ? null
-                : await tunnel.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token).ConfigureAwait(false);
-            var stream = tunneled ?? new NetworkStream(socket, ownsSocket: true);
-            isInHandshake = options.Ssl;
-            return options.Ssl ? await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false) : stream;
+
+            Stream? stream = null;
+            if (tunnel is not null)
+            {
+                stream = await tunnel.BeforeAuthenticateAsync(node, ConnectionType.None, socket, deadline.Token)
+                    .ConfigureAwait(false);
+            }
+
+            stream ??= new NetworkStream(socket, ownsSocket: true);
+            if (!options.Ssl)
+            {
+                return stream;
+            }
+
+            isInHandshake = true;
+            return await NodeTls.AuthenticateAsync(stream, options, node, deadline.Token).ConfigureAwait(false);
         }
         catch (Exception e)
         {
             socket.Dispose();
-            var cause = !isInHandshake || cancellationToken.IsCancellationRequested ? null
-                : e is not OperationCanceledException ? TlsFailure.Explain(e)
-                : $"the server did not answer the TLS handshake within {timeout.TotalMilliseconds:0} ms: "
-                    + "it is frozen, or uses plain text on this port";
-            throw cause is null ? Translated(e, timeout, cancellationToken) : new TlsMismatchException(_address, cause, e);
+            if (isInHandshake
+                && !cancellationToken.IsCancellationRequested
+                && ExplainHandshake(e, timeout) is { } cause)
+            {
+                throw new TlsMismatchException(_address, cause, e);
+            }
+
+            throw Translate(e, timeout, cancellationToken);
         }
     }
 
-    private static Socket TcpSocket()
+    private static string? ExplainHandshake(Exception failure, TimeSpan timeout)
     {
+        if (failure is not OperationCanceledException)
+        {
+            return TlsFailure.Explain(failure);
+        }
+
+        return $"the server did not answer the TLS handshake within {timeout.TotalMilliseconds:0} ms: "
+            + "it is frozen, or uses plain text on this port";
+    }
+
+    private Socket CreateSocket()
+    {
+        if (node is UnixDomainSocketEndPoint)
+        {
+            return new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        }
+
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-        // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has restarted.
+
+        // A subscriber never sends anything. Without these probes, it would not notice that the node's machine has
+        // restarted.
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, KeepAliveSeconds);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, KeepAliveSeconds);
@@ -180,14 +227,18 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         {
             return;
         }
+
         try
         {
-            object[] login = options.User is { Length: > 0 } user ? ["AUTH", Utf8(user), Utf8(password)] : ["AUTH", Utf8(password)];
+            object[] login = options.User is { Length: > 0 } user
+                ? ["AUTH", Utf8(user), Utf8(password)]
+                : ["AUTH", Utf8(password)];
             await ExchangeAsync(stream, [login], cancellationToken).ConfigureAwait(false);
         }
         catch (RedisServerException rejection)
         {
-            // Many Sentinels have no password. They reject every password, but accept commands. A server rejects this command.
+            // Many Sentinels have no password. They reject every password, but accept commands. A server rejects this
+            // command.
             try
             {
                 await ExchangeAsync(stream, [["SENTINEL", "MYID"]], cancellationToken).ConfigureAwait(false);
@@ -201,8 +252,13 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         static string Utf8(string text) => RespStream.Bytes.GetString(Encoding.UTF8.GetBytes(text));
     }
 
-    /// <summary>Sends all commands and reads all replies. If any of the replies is an error, throws the first one.</summary>
-    private async Task<object?[]> ExchangeAsync(RespStream stream, object[][] commands, CancellationToken cancellationToken)
+    /// <summary>
+    /// Sends all commands and reads all replies. If any of the replies is an error, throws the first one.
+    /// </summary>
+    private async Task<object?[]> ExchangeAsync(
+        RespStream stream,
+        object[][] commands,
+        CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(bound);
@@ -214,21 +270,25 @@ internal sealed class NodeLink(EndPoint node, EndPoint? reachedAt, Configuration
         catch (IOException e) when (stream.Position == 0)
         {
             // With TLS 1.3, a server rejects a missing client certificate only after the handshake.
-            throw new TlsMismatchException(_address, TlsFailure.Explain(e) ?? "the server closed the connection without an answer: "
-                + (options.Ssl ? "if it requires a client certificate, set sslCertificateFile and sslKeyFile"
-                    : "if it expects TLS, the connection string needs ssl=true"), e);
+            var advice = options.Ssl
+                ? "if it requires a client certificate, set sslCertificateFile and sslKeyFile"
+                : "if it expects TLS, the connection string needs ssl=true";
+            var cause = TlsFailure.Explain(e) ?? $"the server closed the connection without an answer: {advice}";
+            throw new TlsMismatchException(_address, cause, e);
         }
         catch (Exception e)
         {
-            throw Translated(e, bound, cancellationToken);
+            throw Translate(e, bound, cancellationToken);
         }
     }
 
-    private Exception Translated(Exception e, TimeSpan timeout, CancellationToken cancellationToken) => e switch
+    private Exception Translate(Exception e, TimeSpan timeout, CancellationToken cancellationToken) => e switch
     {
         OperationCanceledException when cancellationToken.IsCancellationRequested => e,
         OperationCanceledException =>
-            new TimeoutException($"{EndPointCollection.ToString(_address)} did not answer within {timeout.TotalMilliseconds:0} ms.", e),
+            new TimeoutException(
+                $"{EndPointCollection.ToString(_address)} did not answer within {timeout.TotalMilliseconds:0} ms.",
+                e),
         SocketException or ObjectDisposedException or AuthenticationException =>
             new IOException($"{EndPointCollection.ToString(_address)}: {e.Message}", e),
         _ => e,

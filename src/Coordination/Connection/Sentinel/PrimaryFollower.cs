@@ -7,48 +7,52 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new primary after a
-/// failover. Without Sentinels, it does nothing.
+/// Finds the primary of a Sentinel deployment, and moves the <see cref="Attach">attached</see> connections to the new
+/// primary after a failover. Without Sentinels, it does nothing.
 /// </summary>
 /// <remarks>
-/// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because messages can be lost. The
-/// configured addresses are only a starting point: <see cref="SentinelRoster"/> learns the others from the Sentinels' reports.
+/// The follower subscribes to the messages of every Sentinel. It also polls each Sentinel once a second, because
+/// messages can be lost. The configured addresses are only a starting point: <see cref="SentinelRoster"/> learns the
+/// others from the Sentinels' reports.
 /// <para>
-/// The follower switches to another primary if a Sentinel reports it with a newer configuration epoch. Sentinels that were set up again
-/// start with low epochs. Therefore, after ten seconds without a change, the follower also accepts the primary that a majority of the
-/// Sentinels reports. In both cases, the node itself must confirm that it is a primary.
+/// The follower switches to another primary if a Sentinel reports it with a newer configuration epoch. Sentinels that
+/// were set up again start with low epochs. Therefore, after ten seconds without a change, the follower also accepts
+/// the primary that a majority of the Sentinels reports. In both cases, the node itself must confirm that it is a
+/// primary.
 /// </para>
 /// <para>
 /// A Sentinel can take up to a second to notice that a promotion has succeeded; see
-/// https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/. To react faster, the follower asks the replica for its role
-/// every 10 ms.
+/// https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/. To react faster, the follower asks the
+/// replica for its role every 10 ms.
 /// </para>
 /// <para>
-/// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could otherwise accept writes
-/// that are lost later.
+/// After a failover, the sockets to the old primary are closed immediately. If that node was only paused, it could
+/// otherwise accept writes that are lost later.
 /// </para>
 /// Safe for concurrent use. The follower opens no connections until an attached client tries to connect.
 /// </remarks>
 internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
 {
-    /// <summary>The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.</summary>
+    /// <summary>
+    /// The key that announces a planned switchover. Its value is the old primary's address, a space, and its epoch.
+    /// </summary>
     internal const string SwitchoverKey = "redis:switchover";
 
-    private static readonly TimeSpan s_ask = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_probe = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan s_promotion = TimeSpan.FromSeconds(10);
-    private static readonly TimeSpan s_promotionLook = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan s_settled = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_probeTimeout = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_promotionTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_promotionPollInterval = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan s_settlePeriod = TimeSpan.FromSeconds(10);
 
     private readonly ILogger<PrimaryFollower> _logger;
     private readonly BackgroundWork _watching;
-    private readonly SemaphoreSlim _deciding = new(1);
-    private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _links = new();
+    private readonly SemaphoreSlim _switchLock = new(1);
+    private readonly ConcurrentDictionary<EndPoint, SentinelMonitor> _monitors = new();
     private readonly ConcurrentDictionary<EndPoint, bool> _watchedPromotions = new();
     private readonly ConcurrentDictionary<EndPoint, long> _announced = new();
     private readonly ConcurrentDictionary<EndPoint, string> _refusedBy = new();
     private readonly Lock _lock = new();
-    private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _primaryKnown = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PromotableReplicas _promotable;
     private readonly SentinelRoster _roster = new();
     private ConfigurationOptions? _options;
@@ -57,7 +61,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     private volatile string? _refusal;
     private volatile bool _isStandby;
     private long _epoch = -1;
-    private long _began;
+    private long _startedAt;
 
     public PrimaryFollower(ILogger<PrimaryFollower> logger, TimeProvider clock)
     {
@@ -81,20 +85,23 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     public string? Refusal => Route.Primary is null ? _refusal : null;
 
     /// <summary>
-    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left unchanged.
+    /// Makes clients that use <paramref name="options"/> follow the primary. Options without a service name are left
+    /// unchanged.
     /// </summary>
     /// <remarks>
-    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client keeps its unsent
-    /// commands. It sends them to the new primary, unless they time out first.
+    /// These clients have a single endpoint, which is named after the Sentinel service. If the primary fails, a client
+    /// keeps its unsent commands. It sends them to the new primary, unless they time out first.
     /// </remarks>
     /// <exception cref="InvalidOperationException">This instance already follows another service.</exception>
     public void Attach(ConfigurationOptions options)
     {
         ArgumentNullException.ThrowIfNull(options);
+
         if (options.Tunnel is PrimaryTunnel || string.IsNullOrEmpty(options.ServiceName))
         {
             return;
         }
+
         lock (_lock)
         {
             if (_options is null)
@@ -107,23 +114,25 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             else if (_service != options.ServiceName)
             {
                 throw new InvalidOperationException(
-                    $"This instance already follows the service '{_service}', so it cannot follow '{options.ServiceName}'.");
+                    $"This instance already follows the service '{_service}', "
+                    + $"so it cannot follow '{options.ServiceName}'.");
             }
         }
+
         _tunnel!.ApplyTo(options, options.ServiceName);
     }
 
     public async ValueTask DisposeAsync()
     {
         await _watching.DisposeAsync().ConfigureAwait(false);
-        await Task.WhenAll(_links.Values.Select(l => l.DisposeAsync().AsTask())).ConfigureAwait(false);
+        await Task.WhenAll(_monitors.Values.Select(monitor => monitor.DisposeAsync().AsTask())).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
     public async Task<EndPoint> PrimaryAsync(TimeSpan bound, CancellationToken cancellationToken)
     {
         _watching.Start();
-        await _known.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
+        await _primaryKnown.Task.WaitAsync(bound, cancellationToken).ConfigureAwait(false);
         return Route.Primary!;
     }
 
@@ -146,16 +155,21 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     public bool? HasQuorum()
     {
         var views = RecentViews().ToList();
-        var replicas = views.SelectMany(v => v.Replicas).ToList();
-        return views.Count == 0 ? null
-            : views.Exists(v => v.Obstacle is null) && (replicas.Count == 0 || replicas.Exists(r => !r.IsExcluded));
+        if (views.Count == 0)
+        {
+            return null;
+        }
+
+        var replicas = views.SelectMany(view => view.Replicas).ToList();
+        var areAllExcluded = replicas.Count > 0 && replicas.TrueForAll(replica => replica.IsExcluded);
+        return !areAllExcluded && views.Exists(view => view.Obstacle is null);
     }
 
     /// <summary>Called when the deployment's region becomes active or stops being active.</summary>
     /// <remarks>
-    /// When a region becomes active, its Sentinels restart with low epochs, and all clients reconnect. A client that last saw the primary
-    /// as a replica would otherwise refuse to send writes to it. When a region stops being active, the dedicated connections are closed,
-    /// which ends blocked reads.
+    /// When a region becomes active, its Sentinels restart with low epochs, and all clients reconnect. A client that
+    /// last saw the primary as a replica would otherwise refuse to send writes to it. When a region stops being active,
+    /// the dedicated connections are closed, which ends blocked reads.
     /// </remarks>
     /// <param name="isActive">true if the region becomes active; false if it stops being active.</param>
     /// <param name="active">The region's primary; null to wait until the Sentinels report it.</param>
@@ -163,8 +177,12 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
     {
         lock (_lock)
         {
-            _epoch = isActive ? -1 : _epoch;
+            if (isActive)
+            {
+                _epoch = -1;
+            }
         }
+
         _isStandby = !isActive;
         if (!isActive)
         {
@@ -189,6 +207,7 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             // No client has been attached yet.
             return;
         }
+
         try
         {
             var probe = ProbeOf(active);
@@ -200,74 +219,123 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException || e.IsRedisError())
         {
-            _logger.LogDebug(e, "Could not query {Node}. The Sentinels' reports will determine the primary.",
+            _logger.LogDebug(
+                e,
+                "Could not query {Node}. The Sentinels' reports will determine the primary.",
                 EndPointCollection.ToString(active));
         }
     }
 
-    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probe);
+    private NodeLink ProbeOf(EndPoint node) => new(node, reachedAt: null, _options!, s_probeTimeout);
 
     private async Task<bool> IsPrimaryAsync(NodeLink probe)
-        => (await NodeRole.ReadAsync(probe, _watching.Stopping).ConfigureAwait(false)).IsPrimary;
+    {
+        var role = await NodeRole.ReadAsync(probe, _watching.Stopping).ConfigureAwait(false);
+        return role.IsPrimary;
+    }
 
     private Task WatchAsync(CancellationToken stopping)
     {
-        _began = Route.Clock.GetTimestamp();
-        return Loop.EveryAsync(s_ask, Route.Clock, async () =>
+        _startedAt = Route.Clock.GetTimestamp();
+        return Loop.EveryAsync(
+            s_pollInterval,
+            Route.Clock,
+            () => PollAllAsync(stopping),
+            e => _logger.LogDebug(e, "Could not query the Sentinels. This will be retried."),
+            stopping,
+            startNow: true);
+    }
+
+    private async Task PollAllAsync(CancellationToken stopping)
+    {
+        var sentinels = _options!.EndPoints
+            .Concat(_roster.Unreachable)
+            .Concat(_announced.Keys)
+            .Union(_monitors.Keys);
+
+        // Query the Sentinels in parallel, so that a frozen one does not delay the others.
+        await Task.WhenAll(sentinels.Select(sentinel => PollAsync(sentinel, stopping))).ConfigureAwait(false);
+        await RemoveStaleSentinelsAsync().ConfigureAwait(false);
+    }
+
+    private async Task PollAsync(EndPoint sentinel, CancellationToken stopping)
+    {
+        if (!_monitors.TryGetValue(sentinel, out var monitor))
         {
-            // Query the Sentinels in parallel, so that a frozen one does not delay the others.
-            var nodes = _options!.EndPoints.Concat(_roster.Unreachable).Concat(_announced.Keys).Union(_links.Keys);
-            await Task.WhenAll(nodes.Select(async sentinel =>
-            {
-                if (!_links.TryGetValue(sentinel, out var link))
-                {
-                    link = new SentinelMonitor(_options, sentinel, _service, Route.Clock, OnSentinelMessage);
-                    _links[sentinel] = link;
-                    _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
-                }
-                await RefreshAsync(link, stopping).ConfigureAwait(false);
-            })).ConfigureAwait(false);
-            await RemoveStaleSentinelsAsync().ConfigureAwait(false);
-        }, e => _logger.LogDebug(e, "Could not query the Sentinels. This will be retried."), stopping, startNow: true);
+            monitor = new SentinelMonitor(_options!, sentinel, _service, Route.Clock, OnSentinelMessage);
+            _monitors[sentinel] = monitor;
+            _logger.LogDebug("Monitoring Sentinel {Sentinel}.", EndPointCollection.ToString(sentinel));
+        }
+
+        await RefreshAsync(monitor, stopping).ConfigureAwait(false);
     }
 
     private async Task RemoveStaleSentinelsAsync()
     {
-        foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_began)))
+        foreach (var id in _roster.Refresh([.. RecentAnswers()], Route.Clock.GetElapsedTime(_startedAt)))
         {
             _promotable.RemoveSentinel(id);
             _logger.LogInformation(
-                "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. It is no longer counted.", id);
+                "Sentinel {Sentinel} does not answer, and the other Sentinels no longer list it. "
+                + "It is no longer counted.",
+                id);
         }
-        foreach (var (node, _) in _announced.Where(a => Route.Clock.GetElapsedTime(a.Value) > SentinelRoster.AbsenceTimeout).ToList())
+
+        foreach (var (node, announcedAt) in _announced)
         {
-            _announced.TryRemove(node, out _);
-        }
-        foreach (var node in _links.Keys.Except(_options!.EndPoints).Except(_announced.Keys).Where(n => !_roster.IsKnown(n)).ToList())
-        {
-            if (_links.TryRemove(node, out var link))
+            if (Route.Clock.GetElapsedTime(announcedAt) > SentinelRoster.AbsenceTimeout)
             {
-                await link.DisposeAsync().ConfigureAwait(false);
+                _announced.TryRemove(node, out _);
+            }
+        }
+
+        var stale = _monitors.Keys
+            .Except(_options!.EndPoints)
+            .Except(_announced.Keys)
+            .Where(node => !_roster.IsKnown(node))
+            .ToList();
+        foreach (var node in stale)
+        {
+            if (_monitors.TryRemove(node, out var monitor))
+            {
+                await monitor.DisposeAsync().ConfigureAwait(false);
             }
         }
     }
 
-    private void OnSentinelMessage(SentinelMonitor link, string channel, string message)
+    /// <summary>Returns the name of the service that a Sentinel's message is about.</summary>
+    private static string ServiceOf(string channel, string[] words)
+    {
+        // "NAME old-ip old-port new-ip new-port"
+        if (channel == "+switch-master")
+        {
+            return words[0];
+        }
+
+        // "slave id ip port @ NAME ip port"
+        var separator = Array.IndexOf(words, "@");
+        if (separator >= 0 && separator + 1 < words.Length)
+        {
+            return words[separator + 1];
+        }
+
+        // "master NAME ip port"
+        return words.Length > 1 ? words[1] : "";
+    }
+
+    private void OnSentinelMessage(SentinelMonitor monitor, string channel, string message)
     {
         var words = message.Split(' ');
-        // A message has one of these formats: "master NAME ip port", "slave id ip port @ NAME ip port", "NAME old-ip old-port new-ip
-        // new-port".
-        var at = Array.IndexOf(words, "@");
-        var about = channel == "+switch-master" ? words[0] : at >= 0 && at + 1 < words.Length ? words[at + 1] : words.Length > 1 ? words[1]
-            : "";
-        if (about != _service)
+        if (ServiceOf(channel, words) != _service)
         {
             return;
         }
+
         if (words[0] == "master" || channel is "+switch-master" or "+promoted-slave" or "+selected-slave")
         {
-            Route.Observer.OnSentinelMessage(link.Node, channel);
+            Route.Observer.OnSentinelMessage(monitor.Node, channel);
         }
+
         switch (channel)
         {
             case "+selected-slave" or "+failover-state-wait-promotion" when words.Length > 3:
@@ -283,29 +351,35 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                     _announced[other] = Route.Clock.GetTimestamp();
                 }
                 break;
-            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the next poll.
+
+            // The Sentinel has found another replica, which must acknowledge writes from now on. Do not wait for the
+            // next poll.
             case "+slave":
             case "-sdown" when words[0] == "slave":
             // The Sentinels of a standby region monitor no primary. They send +monitor when the region becomes active.
             case "+switch-master" or "+promoted-slave" or "+config-update-from" or "+failover-end" or "+monitor":
-                _ = RefreshAsync(link, _watching.Stopping);
+                _ = RefreshAsync(monitor, _watching.Stopping);
                 break;
         }
     }
 
-    /// <summary>Polls the role of a replica that is being promoted, and follows the replica once it is a primary.</summary>
+    /// <summary>
+    /// Polls the role of a replica that is being promoted, and follows the replica once it is a primary.
+    /// </summary>
     private async Task WatchPromotionAsync(EndPoint candidate)
     {
         if (!_watchedPromotions.TryAdd(candidate, true))
         {
             return;
         }
-        var began = Route.Clock.GetTimestamp();
+
+        var start = Route.Clock.GetTimestamp();
         var probe = ProbeOf(candidate);
         await using var probeScope = probe.ConfigureAwait(false);
         try
         {
-            while (Route.Clock.GetElapsedTime(began) < s_promotion && !candidate.Equals(Route.Primary)
+            while (Route.Clock.GetElapsedTime(start) < s_promotionTimeout
+                && !candidate.Equals(Route.Primary)
                 && !_watching.Stopping.IsCancellationRequested)
             {
                 try
@@ -320,7 +394,8 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                 {
                     // A replica closes all connections when it is promoted. The next attempt reconnects.
                 }
-                await Task.Delay(s_promotionLook, Route.Clock, _watching.Stopping).ConfigureAwait(false);
+
+                await Task.Delay(s_promotionPollInterval, Route.Clock, _watching.Stopping).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException)
@@ -333,54 +408,67 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         }
     }
 
-    private async Task RefreshAsync(SentinelMonitor link, CancellationToken stopping)
+    private async Task RefreshAsync(SentinelMonitor monitor, CancellationToken stopping)
     {
-        if (await link.RefreshAsync().ConfigureAwait(false) is { } view && !stopping.IsCancellationRequested)
+        var view = await monitor.RefreshAsync().ConfigureAwait(false);
+        if (view is not null && !stopping.IsCancellationRequested)
         {
-            _refusedBy.TryRemove(link.Node, out _);
+            _refusedBy.TryRemove(monitor.Node, out _);
             _promotable.Apply(view);
             await FollowIfNewerAsync(view).ConfigureAwait(false);
         }
-        else if (link.Refusal is { } refusal)
+        else if (monitor.Refusal is { } refusal)
         {
-            ReportRefusal(link.Node, refusal);
+            ReportRefusal(monitor.Node, refusal);
         }
         else
         {
-            _ = FindTlsMismatchAsync(link.Node);
+            _ = FindTlsMismatchAsync(monitor.Node);
         }
     }
 
     /// <summary>
-    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await it. Once a primary
-    /// is known, the check is unnecessary, because a TLS connection has succeeded.
+    /// Reports any TLS error that prevents connections to a node. The check can take seconds, so callers do not await
+    /// it. Once a primary is known, the check is unnecessary, because a TLS connection has succeeded.
     /// </summary>
     private async Task FindTlsMismatchAsync(EndPoint node)
     {
-        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have different ones.
-        if (Route.Primary is null && await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping)
-            .ConfigureAwait(false) is TlsMismatchException mismatch
-            && Route.Primary is null)
+        if (Route.Primary is not null)
         {
-            ReportRefusal(node, mismatch);
+            return;
+        }
+
+        // Ignores authentication errors, because the check uses the servers' credentials, and a Sentinel may have
+        // different ones.
+        var error = await NodeLink.DiagnoseAsync(_options!, node, _watching.Stopping).ConfigureAwait(false);
+        if (error is TlsMismatchException && Route.Primary is null)
+        {
+            ReportRefusal(node, error);
         }
     }
 
     /// <summary>Logs a node's error only if it has changed, because every poll fails with the same error.</summary>
     private void ReportRefusal(EndPoint node, Exception refusal)
     {
-        var text = refusal is RedisServerException ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'" : refusal.Message;
+        var text = refusal is RedisServerException
+            ? $"{EndPointCollection.ToString(node)} answers '{refusal.Message}'"
+            : refusal.Message;
         if (PermissionDenied.Is(refusal))
         {
-            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, see docs/security.md";
+            text += "; the user needs permission for ROLE on the servers and for SENTINEL on the Sentinels, "
+                + "see docs/security.md";
         }
+
         _refusal = text;
         var isNew = !_refusedBy.TryGetValue(node, out var before) || before != text;
         _refusedBy[node] = text;
         if (isNew)
         {
             // This error is expected in a standby region, because its Sentinels monitor no primary.
-            _logger.Log(_isStandby ? LogLevel.Debug : LogLevel.Error, "Could not determine the primary: {Refusal}.", text);
+            _logger.Log(
+                _isStandby ? LogLevel.Debug : LogLevel.Error,
+                "Could not determine the primary: {Refusal}.",
+                text);
         }
     }
 
@@ -392,12 +480,15 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 _epoch = Math.Max(_epoch, view.Epoch);
             }
+
             return;
         }
+
         if (!ShouldFollow(view, out var force))
         {
             return;
         }
+
         try
         {
             var probe = ProbeOf(view.Primary);
@@ -418,14 +509,19 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
             {
                 _ = FindTlsMismatchAsync(view.Primary);
             }
-            _logger.LogDebug(e, "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
+
+            _logger.LogDebug(
+                e,
+                "A Sentinel reports {Node} as the primary, but that node has not confirmed it.",
                 EndPointCollection.ToString(view.Primary));
         }
     }
 
     /// <summary>Returns true if the follower should switch to the primary that a Sentinel reports.</summary>
     /// <param name="view">The Sentinel's report.</param>
-    /// <param name="force">true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.</param>
+    /// <param name="force">
+    /// true if the epoch is not newer, but a majority of the Sentinels agrees; otherwise, false.
+    /// </param>
     private bool ShouldFollow(SentinelView view, out bool force)
     {
         force = false;
@@ -434,33 +530,49 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
         {
             if (Route.Primary is null)
             {
-                // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and has outdated data.
-                return (views.Count > _options!.EndPoints.Count / 2 || Route.Clock.GetElapsedTime(_began) > s_ask)
-                    && view.Epoch >= views.Max(v => v.Epoch);
+                // Wait for several reports. The first one may come from a Sentinel that was cut off from the others and
+                // has outdated data.
+                var hasMajority = views.Count > _options!.EndPoints.Count / 2;
+                var hasWaited = Route.Clock.GetElapsedTime(_startedAt) > s_pollInterval;
+                return (hasMajority || hasWaited) && view.Epoch >= views.Max(other => other.Epoch);
             }
+
             if (view.Epoch > _epoch)
             {
                 return true;
             }
-            return force = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _began)) > s_settled
-                && views.Count(v => v.Primary.Equals(view.Primary)) >= _roster.Majority;
+
+            var hasSettled = Route.Clock.GetElapsedTime(Math.Max(Route.ChangedAt, _startedAt)) > s_settlePeriod;
+            var agreeing = views.Count(other => other.Primary.Equals(view.Primary));
+            force = hasSettled && agreeing >= _roster.Majority;
+            return force;
         }
     }
 
-    private IEnumerable<SentinelView> RecentViews() => RecentAnswers().Select(a => a.View).DistinctBy(v => v.Id);
+    private IEnumerable<SentinelView> RecentViews()
+        => RecentAnswers().Select(answer => answer.View).DistinctBy(view => view.Id);
 
     private IEnumerable<(EndPoint At, SentinelView View)> RecentAnswers()
-        => _links.Values.Select(l => (l.Node, l.View)).Where(l => l.View is { } view && Route.Clock.GetElapsedTime(view.At) < 3 * s_ask)
-        .Select(l => (l.Node, l.View!));
+    {
+        foreach (var monitor in _monitors.Values)
+        {
+            if (monitor.View is { } view && Route.Clock.GetElapsedTime(view.At) < 3 * s_pollInterval)
+            {
+                yield return (monitor.Node, view);
+            }
+        }
+    }
 
     /// <summary>Switches to another primary.</summary>
     /// <param name="node">The node, which has confirmed that it is a primary.</param>
     /// <param name="probe">A connection to the node.</param>
-    /// <param name="epoch">The configuration epoch; null if the node was just promoted and its epoch is not known yet.</param>
+    /// <param name="epoch">
+    /// The configuration epoch; null if the node was just promoted and its epoch is not known yet.
+    /// </param>
     /// <param name="force">true to switch even if the epoch is not newer.</param>
     private async Task FollowAsync(EndPoint node, NodeLink probe, long? epoch, bool force)
     {
-        await _deciding.WaitAsync(_watching.Stopping).ConfigureAwait(false);
+        await _switchLock.WaitAsync(_watching.Stopping).ConfigureAwait(false);
         try
         {
             var former = Route.Primary;
@@ -471,28 +583,33 @@ internal sealed class PrimaryFollower : IPrimarySource, IAsyncDisposable
                     _epoch = Math.Max(_epoch, epoch ?? -1);
                     return;
                 }
+
                 if (epoch <= _epoch && !force)
                 {
                     return;
                 }
+
                 _epoch = epoch ?? _epoch;
             }
+
             if (former is null)
             {
                 Route.Follow(node, planned: false);
                 FailoverMetrics.Begin();
-                _known.TrySetResult();
+                _primaryKnown.TrySetResult();
                 _logger.LogInformation("{Primary} is the primary.", EndPointCollection.ToString(node));
                 return;
             }
-            var planned = ((string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey).ConfigureAwait(false))?.Split(' ')[0]
-                == EndPointCollection.ToString(former);
+
+            var switchover = (string?)await probe.ExecuteAsync(_watching.Stopping, "GET", SwitchoverKey)
+                .ConfigureAwait(false);
+            var planned = switchover?.Split(' ')[0] == EndPointCollection.ToString(former);
             _promotable.Reset(node);
             ConnectionMigration.Begin(Route, former, node, planned, _logger);
         }
         finally
         {
-            _deciding.Release();
+            _switchLock.Release();
         }
     }
 }

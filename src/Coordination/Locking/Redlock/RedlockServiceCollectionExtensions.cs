@@ -9,44 +9,71 @@ namespace AspireRedis.Coordination;
 public static class RedlockServiceCollectionExtensions
 {
     /// <summary>
-    /// Adds a <see cref="RedlockProvider"/> as a keyed singleton. Inject it with <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
+    /// Adds a <see cref="RedlockProvider"/> as a keyed singleton. Inject it with
+    /// <c>[FromKeyedServices("locks")] ILeaseProvider leases</c>.
     /// </summary>
     /// <param name="services">The service collection.</param>
     /// <param name="connectionName">The name of the connection string, which is also the service key.</param>
-    /// <param name="configure">A callback that sets further options, for example to add a node whose password contains a semicolon.</param>
+    /// <param name="configure">
+    /// A callback that sets further options, for example to add a node whose password contains a semicolon.
+    /// </param>
     /// <remarks>
-    /// Every endpoint in the connection string is a node, so <c>host1:6379,host2:6379,host3:6379,password=x</c> has three nodes. If the
-    /// nodes have different settings, use one connection string per node, and separate them with semicolons. If the nodes are missing or
-    /// invalid, resolving the provider throws an exception that contains the name of the option.
+    /// Every endpoint in the connection string is a node, so <c>host1:6379,host2:6379,host3:6379,password=x</c> has
+    /// three nodes. If the nodes have different settings, use one connection string per node, and separate them with
+    /// semicolons. If the nodes are missing or invalid, resolving the provider throws an exception that contains the
+    /// name of the option.
     /// </remarks>
     public static IServiceCollection AddRedlock(
-        this IServiceCollection services, string connectionName = "locks", Action<RedlockOptions>? configure = null)
+        this IServiceCollection services,
+        string connectionName = "locks",
+        Action<RedlockOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrWhiteSpace(connectionName);
         services.TryAddSingleton(TimeProvider.System);
-        services.TryAddKeyedSingleton<ILeaseProvider>(connectionName, (provider, _) =>
-        {
-            var options = new RedlockOptions();
-            var configuration = provider.GetService<IConfiguration>();
-            string Configured() => RedisConnectionString.Find(key => configuration?[key], connectionName, out var _) ?? "";
-            options.AddNodes(Configured());
-            var count = options.Nodes.Count;
-            options.Parsed = (index, node) =>
-            {
-                if (index < count)
-                {
-                    RedisConnectionString.FollowCredentials(
-                        configuration!, () => RedlockOptions.Split(Configured()).ElementAtOrDefault(index), node);
-                }
-            };
-            configure?.Invoke(options);
-            return options.Nodes.Count > 0
-                ? new RedlockProvider(options, provider.GetRequiredService<TimeProvider>(), provider.GetService<ILogger<RedlockProvider>>())
-                : throw new InvalidOperationException(
-                    $"No lock nodes are configured: set ConnectionStrings:{connectionName}"
-                    + $" or {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)}.");
-        });
+        services.TryAddKeyedSingleton<ILeaseProvider>(
+            connectionName,
+            (provider, _) => CreateProvider(provider, connectionName, configure));
         return services;
+    }
+
+    private static RedlockProvider CreateProvider(
+        IServiceProvider services,
+        string connectionName,
+        Action<RedlockOptions>? configure)
+    {
+        var options = ReadOptions(services.GetService<IConfiguration>(), connectionName);
+        configure?.Invoke(options);
+        if (options.Nodes.Count == 0)
+        {
+            throw new InvalidOperationException(
+                $"No lock nodes are configured: set ConnectionStrings:{connectionName}"
+                + $" or {nameof(RedlockOptions)}.{nameof(RedlockOptions.Nodes)}.");
+        }
+
+        var clock = services.GetRequiredService<TimeProvider>();
+        return new RedlockProvider(options, clock, services.GetService<ILogger<RedlockProvider>>());
+    }
+
+    private static RedlockOptions ReadOptions(IConfiguration? configuration, string connectionName)
+    {
+        var options = new RedlockOptions();
+        options.AddNodes(ReadConnectionString());
+
+        // Nodes that the application adds in code do not follow the configuration.
+        var configuredCount = options.Nodes.Count;
+        options.Parsed = (index, node) =>
+        {
+            if (index < configuredCount)
+            {
+                RedisConnectionString.FollowCredentials(configuration!, () => ReadNode(index), node);
+            }
+        };
+        return options;
+
+        string ReadConnectionString()
+            => RedisConnectionString.Find(key => configuration?[key], connectionName, out _) ?? "";
+
+        string? ReadNode(int index) => RedlockOptions.Split(ReadConnectionString()).ElementAtOrDefault(index);
     }
 }
