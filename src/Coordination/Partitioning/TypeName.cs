@@ -5,25 +5,36 @@ namespace AspireRedis.Coordination;
 /// <summary>Names the types of records, events and channel messages in Redis.</summary>
 internal static class TypeName
 {
-    /// <summary>Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.</summary>
+    /// <summary>
+    /// Returns the configured name, or else the type's name in kebab case, such as <c>order-placed</c>.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The configured name is invalid, or the type needs one.</exception>
     public static string Of(Type type, string? configured)
     {
         if (configured is null && (type.IsGenericType || type.IsArray))
         {
-            throw new InvalidOperationException($"The type {type} has no usable name. Use a record of your own, or configure its Name.");
+            throw new InvalidOperationException(
+                $"The type {type} has no usable name. Use a record of your own, or configure its Name.");
         }
+
         var name = configured ?? JsonNamingPolicy.KebabCaseLower.ConvertName(type.Name);
-        return string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}')
-            ? throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.") : name;
+        if (string.IsNullOrWhiteSpace(name) || name.AsSpan().ContainsAny('{', '}'))
+        {
+            throw new InvalidOperationException($"The Name '{name}' of {type} must not be empty or contain braces.");
+        }
+
+        return name;
     }
 
-    /// <exception cref="InvalidOperationException">A derived type has settings, which only the root of its hierarchy can have.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// A derived type has settings, which only the root of its hierarchy can have.
+    /// </exception>
     public static void ThrowIfNotRoot(Type configured, Type root)
     {
         if (configured != root)
         {
-            throw new InvalidOperationException($"{configured} is stored as its base type {root}. Configure that type instead.");
+            throw new InvalidOperationException(
+                $"{configured} is stored as its base type {root}. Configure that type instead.");
         }
     }
 

@@ -1,20 +1,28 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting callers. This class
-/// only limits the number of callers that can wait in this process.
+/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting
+/// callers. This class only limits the number of callers that can wait in this process.
 /// </summary>
 internal sealed class ConcurrencyRateLimiter(
-    LeaseQueue leases, ConcurrencyLimit limit, string key, Func<RedisAvailability> availabilityOf, LocalLimits locals,
-    RateLimitMetrics metrics, TimeProvider clock)
+    LeaseQueue leases,
+    ConcurrencyLimit limit,
+    string key,
+    Func<RedisAvailability> availabilityOf,
+    LocalLimits locals,
+    RateLimitMetrics metrics,
+    TimeProvider clock)
     : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
 {
-    protected override async ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
+    protected override async ValueTask<RateLimitDecision> AskAsync(
+        int permits,
+        bool reserve,
+        CancellationToken cancellationToken)
     {
         using var timeout = new CancellationTokenSource(limit.DecisionTimeout, Clock);
-        using var cancelled = cancellationToken.CanBeCanceled
-            ? cancellationToken.UnsafeRegister(static source => ((CancellationTokenSource)source!).Cancel(), timeout)
-            : default;
+        using var cancelled = cancellationToken.UnsafeRegister(
+            static source => ((CancellationTokenSource)source!).Cancel(),
+            timeout);
         try
         {
             return await AcquireAsync(permits, TimeSpan.Zero, timeout.Token).ConfigureAwait(false);
@@ -26,7 +34,9 @@ internal sealed class ConcurrencyRateLimiter(
     }
 
     protected override async Task<RateLimitDecision> WaitAsync(
-        PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+        PermitWaiter waiter,
+        RateLimitDecision refusal,
+        CancellationToken cancellationToken)
     {
         using var withdrawn = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
@@ -36,9 +46,11 @@ internal sealed class ConcurrencyRateLimiter(
             {
                 await withdrawn.CancelAsync().ConfigureAwait(false);
             }
+
             return await acquiring.ConfigureAwait(false);
         }
-        catch (Exception e) when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
+        catch (Exception e)
+            when (!cancellationToken.IsCancellationRequested && (e is OperationCanceledException || e.IsRedisError()))
         {
             // The limiter was disposed, or Redis was unavailable the whole time.
             return refusal;
@@ -47,10 +59,26 @@ internal sealed class ConcurrencyRateLimiter(
 
     private async Task<RateLimitDecision> AcquireAsync(int permits, TimeSpan wait, CancellationToken cancellationToken)
     {
-        var options = new LeaseOptions { Ttl = limit.LeaseTtl, WaitTimeout = wait, Weight = permits, EvenIfFull = limit.EvenIfFull };
+        var options = new LeaseOptions
+        {
+            Ttl = limit.LeaseTtl,
+            WaitTimeout = wait,
+            Weight = permits,
+            EvenIfFull = limit.EvenIfFull,
+        };
         var lease = await leases.TryAcquireAsync(Key, options, cancellationToken).ConfigureAwait(false);
-        return lease is null ? default
+        if (lease is null)
+        {
+            return default;
+        }
+
+        return new RateLimitDecision
+        {
+            IsPermitted = true,
+
             // For concurrency limits, the script returns the number of remaining permits in this field.
-            : new RateLimitDecision { IsPermitted = true, Remaining = lease.Permit, Release = () => _ = lease.DisposeAsync().AsTask() };
+            Remaining = lease.Permit,
+            Release = () => _ = lease.DisposeAsync().AsTask(),
+        };
     }
 }

@@ -7,20 +7,21 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named after a Sentinel
-/// service or a shard. It keeps unsent commands and sends them after it reconnects.
+/// Directs each connection attempt of a client to the current primary. The client has a single endpoint, which is named
+/// after a Sentinel service or a shard. It keeps unsent commands and sends them after it reconnects.
 /// </summary>
 internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : DelegatingTunnel(inner)
 {
     // The client abandons an attempt that takes too long, but does not cancel it. This timeout ends the attempt.
-    private static readonly TimeSpan s_wait = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_primaryTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<EndPoint, EndPoint> _nodes = new();
 
     public IPrimarySource Source { get; } = source;
 
     /// <summary>
-    /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>, which never changes.
+    /// Makes clients with these options connect through this tunnel. Their only endpoint is <paramref name="name"/>,
+    /// which never changes.
     /// </summary>
     public void ApplyTo(ConfigurationOptions options, string name)
     {
@@ -29,6 +30,7 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         options.ServiceName = null;
         options.EndPoints.Clear();
         options.EndPoints.Add(new DnsEndPoint(name, 6379));
+
         // The name does not exist in DNS.
         options.ResolveDns = false;
         options.TieBreaker = "";
@@ -36,14 +38,17 @@ internal sealed class PrimaryTunnel(IPrimarySource source, Tunnel? inner) : Dele
         FastReconnectPolicy.Use(options, route);
     }
 
-    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(EndPoint endpoint, CancellationToken cancellationToken)
+    public override async ValueTask<EndPoint?> GetSocketConnectEndpointAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken)
     {
-        var node = await Source.PrimaryAsync(s_wait, cancellationToken).ConfigureAwait(false);
+        var node = await Source.PrimaryAsync(s_primaryTimeout, cancellationToken).ConfigureAwait(false);
         var address = await NodeAddress.ResolveAsync(node, Inner, cancellationToken).ConfigureAwait(false);
         if (address is not null)
         {
             _nodes[address] = node;
         }
+
         return address;
     }
 

@@ -5,12 +5,14 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Reads and writes the Redis protocol (RESP2). It also counts the bytes that it reads, because replication offsets are measured in bytes.
-/// Each character in a string represents one byte. Not safe for concurrent use.
+/// Reads and writes the Redis protocol (RESP2). It also counts the bytes that it reads, because replication offsets are
+/// measured in bytes. Each character in a string represents one byte. Not safe for concurrent use.
 /// </summary>
 internal sealed class RespStream(Stream stream) : IAsyncDisposable
 {
-    /// <summary>The maximum nesting depth of arrays. Redis never nests them this deeply, and each level uses stack space.</summary>
+    /// <summary>
+    /// The maximum nesting depth of arrays. Redis never nests them this deeply, and each level uses stack space.
+    /// </summary>
     private const int MaxDepth = 32;
 
     /// <summary>The maximum line length in bytes. Script errors can be long.</summary>
@@ -25,16 +27,22 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
 
     public static Encoding Bytes => Encoding.Latin1;
 
-    /// <summary>Sends commands in a single write. If this process is killed, the server receives either all of them or none.</summary>
+    /// <summary>
+    /// Sends commands in a single write. If this process is killed, the server receives either all of them or none.
+    /// </summary>
     public async Task WriteAsync(CancellationToken cancellationToken, params object[][] commands)
     {
         var request = new StringBuilder();
         foreach (var command in commands)
         {
-            var parts = command.Select(p => Convert.ToString(p, CultureInfo.InvariantCulture)!).ToList();
-            request.Append(CultureInfo.InvariantCulture, $"*{parts.Count}\r\n");
-            parts.ForEach(p => request.Append(CultureInfo.InvariantCulture, $"${p.Length}\r\n").Append(p).Append("\r\n"));
+            request.Append(CultureInfo.InvariantCulture, $"*{command.Length}\r\n");
+            foreach (var part in command)
+            {
+                var text = Convert.ToString(part, CultureInfo.InvariantCulture)!;
+                request.Append(CultureInfo.InvariantCulture, $"${text.Length}\r\n{text}\r\n");
+            }
         }
+
         await stream.WriteAsync(Bytes.GetBytes(request.ToString()), cancellationToken).ConfigureAwait(false);
     }
 
@@ -51,6 +59,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
             // Append-only files can contain comment lines, such as timestamps.
             line = await ReadLineAsync(cancellationToken).ConfigureAwait(false);
         }
+
         var rest = line[1..];
         switch (line[0])
         {
@@ -69,7 +78,9 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         }
     }
 
-    /// <summary>Reads several replies. If any of them is an error, still reads the others, and then throws the first error.</summary>
+    /// <summary>
+    /// Reads several replies. If any of them is an error, still reads the others, and then throws the first error.
+    /// </summary>
     public async Task<object?[]> ReadItemsAsync(int count, int depth, CancellationToken cancellationToken)
     {
         // Do not preallocate the list, because the announced count can be wrong.
@@ -86,7 +97,13 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
                 error ??= e;
             }
         }
-        return error is null ? [.. items] : throw error;
+
+        if (error is not null)
+        {
+            throw error;
+        }
+
+        return [.. items];
     }
 
     /// <summary>Reads the next non-empty line.</summary>
@@ -121,6 +138,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         {
             await FillAsync(cancellationToken).ConfigureAwait(false);
         }
+
         var part = _buffer.AsMemory(_start, (int)Math.Min(atMost, _end - _start));
         _start += part.Length;
         Position += part.Length;
@@ -134,11 +152,17 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         var text = new StringBuilder();
         while (text.Length < length)
         {
-            text.Append(Bytes.GetString((await ReadPartAsync(length - text.Length, cancellationToken).ConfigureAwait(false)).Span));
+            var part = await ReadPartAsync(length - text.Length, cancellationToken).ConfigureAwait(false);
+            text.Append(Bytes.GetString(part.Span));
         }
-        return await ReadByteAsync(cancellationToken).ConfigureAwait(false) == '\r' && await ReadByteAsync(cancellationToken)
-            .ConfigureAwait(false) == '\n' ? text.ToString()
-            : throw new IOException("Not a Redis reply: a string is longer than its announced length.");
+
+        if (await ReadByteAsync(cancellationToken).ConfigureAwait(false) != '\r'
+            || await ReadByteAsync(cancellationToken).ConfigureAwait(false) != '\n')
+        {
+            throw new IOException("Not a Redis reply: a string is longer than its announced length.");
+        }
+
+        return text.ToString();
     }
 
     private async ValueTask<byte> ReadByteAsync(CancellationToken cancellationToken)
@@ -147,6 +171,7 @@ internal sealed class RespStream(Stream stream) : IAsyncDisposable
         {
             await FillAsync(cancellationToken).ConfigureAwait(false);
         }
+
         Position++;
         return _buffer[_start++];
     }

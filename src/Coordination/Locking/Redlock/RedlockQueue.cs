@@ -5,7 +5,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Keeps a <see cref="RedlockQueue"/> for each lease that callers in this process are waiting for. Safe for concurrent use.
+/// Keeps a <see cref="RedlockQueue"/> for each lease that callers in this process are waiting for. Safe for concurrent
+/// use.
 /// </summary>
 internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvider clock, ILogger logger)
 {
@@ -13,26 +14,32 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     private static readonly TimeSpan s_linger = TimeSpan.FromSeconds(5);
 
     private readonly Dictionary<string, RedlockQueue> _queues = new(StringComparer.Ordinal);
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
 
-    /// <summary>Returns true if callers are already waiting for the lease. A new caller must then wait behind them.</summary>
+    /// <summary>
+    /// Returns true if callers are already waiting for the lease. A new caller must then wait behind them.
+    /// </summary>
     public bool IsAwaited(string resource)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return _queues.TryGetValue(resource, out var queue) && queue.Callers > 0;
         }
     }
 
-    /// <summary>Adds a caller to the queue for a lease. Each caller must call <see cref="Leave"/> when it no longer waits.</summary>
+    /// <summary>
+    /// Adds a caller to the queue for a lease. Each caller must call <see cref="Leave"/> when it no longer waits.
+    /// </summary>
     public RedlockQueue Join(string resource)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (!_queues.TryGetValue(resource, out var queue) || queue.Ended is not null)
             {
-                _queues[resource] = queue = new RedlockQueue(resource, nodes, logger, queue?.Ended ?? Task.CompletedTask);
+                queue = new RedlockQueue(resource, nodes, logger, formerEnded: queue?.Ended ?? Task.CompletedTask);
+                _queues[resource] = queue;
             }
+
             queue.Callers++;
             return queue;
         }
@@ -40,7 +47,7 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
 
     public void Leave(RedlockQueue queue)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (--queue.Callers == 0)
             {
@@ -52,29 +59,32 @@ internal sealed class RedlockQueues(IReadOnlyList<RedlockNode> nodes, TimeProvid
     private async Task EndAsync(RedlockQueue queue)
     {
         await Task.Delay(s_linger, clock).ConfigureAwait(false);
-        lock (_gate)
+        lock (_lock)
         {
             if (queue.Callers > 0 || queue.Ended is not null)
             {
                 return;
             }
+
             queue.Ended = queue.UnsubscribeAsync();
         }
+
         await queue.Ended.ConfigureAwait(false);
-        lock (_gate)
+        lock (_lock)
         {
             if (_queues.GetValueOrDefault(queue.Resource) == queue)
             {
                 _queues.Remove(queue.Resource);
             }
         }
+
         queue.Dispose();
     }
 }
 
 /// <summary>
-/// The callers in this process that are waiting for a lease. Only the first one sends requests to the nodes, because split votes are less
-/// likely with fewer competitors. The nodes notify this caller when the lease is released.
+/// The callers in this process that are waiting for a lease. Only the first one sends requests to the nodes, because
+/// split votes are less likely with fewer competitors. The nodes notify this caller when the lease is released.
 /// </summary>
 internal sealed class RedlockQueue : IDisposable
 {
@@ -82,7 +92,7 @@ internal sealed class RedlockQueue : IDisposable
     private readonly ILogger _logger;
     private readonly RedisChannel _channel;
     private readonly List<(ISubscriber Subscriber, Action<RedisChannel, RedisValue> Handler)> _subscriptions = [];
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private readonly HashSet<int> _released = [];
     private TaskCompletionSource _wake = new();
     private int _awaited;
@@ -91,8 +101,8 @@ internal sealed class RedlockQueue : IDisposable
     /// <param name="nodes">The nodes.</param>
     /// <param name="logger">The logger.</param>
     /// <param name="formerEnded">
-    /// A task that completes when the previous queue for this lease has unsubscribed. Unsubscribing any later would also end the new
-    /// subscriptions.
+    /// A task that completes when the previous queue for this lease has unsubscribed. Unsubscribing any later would
+    /// also end the new subscriptions.
     /// </param>
     public RedlockQueue(string resource, IReadOnlyList<RedlockNode> nodes, ILogger logger, Task formerEnded)
     {
@@ -112,8 +122,8 @@ internal sealed class RedlockQueue : IDisposable
     public int Callers { get; set; }
 
     /// <summary>
-    /// Gets or sets a task that completes when the queue has unsubscribed; null while the queue is in use. Guarded by the lock of
-    /// <see cref="RedlockQueues"/>.
+    /// Gets or sets a task that completes when the queue has unsubscribed; null while the queue is in use. Guarded by
+    /// the lock of <see cref="RedlockQueues"/>.
     /// </summary>
     public Task? Ended { get; set; }
 
@@ -126,7 +136,7 @@ internal sealed class RedlockQueue : IDisposable
     /// <summary>Marks the start of an attempt. <see cref="WaitAsync"/> counts the releases since then.</summary>
     public void BeginAttempt()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _released.Clear();
             _awaited = int.MaxValue;
@@ -135,20 +145,23 @@ internal sealed class RedlockQueue : IDisposable
     }
 
     /// <summary>
-    /// Waits until the given number of nodes have reported a release since the start of the attempt, or until the timeout expires.
+    /// Waits until the given number of nodes have reported a release since the start of the attempt, or until the
+    /// timeout expires.
     /// </summary>
     public async Task WaitAsync(int releases, TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
         Task wake;
-        lock (_gate)
+        lock (_lock)
         {
             _awaited = releases;
             if (_released.Count >= releases)
             {
                 return;
             }
+
             wake = _wake.Task;
         }
+
         await wake.WaitAsync(timeout, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
     }
@@ -164,7 +177,10 @@ internal sealed class RedlockQueue : IDisposable
             }
             catch (Exception e)
             {
-                _logger.LogDebug(e, "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.", _channel);
+                _logger.LogDebug(
+                    e,
+                    "Could not unsubscribe from {Channel}. The subscription ends when its connection closes.",
+                    _channel);
             }
         }
     }
@@ -186,21 +202,22 @@ internal sealed class RedlockQueue : IDisposable
                 subscribing.Add(subscriber.SubscribeAsync(_channel, Handler));
             }
         }
+
         try
         {
             await Task.WhenAll(subscribing).ConfigureAwait(false);
         }
         catch (Exception e)
         {
-            // The client subscribes again when the node is available. Until then, releases on this node go unnoticed, and the caller has to
-            // wait until the lease expires there.
+            // The client subscribes again when the node is available. Until then, releases on this node go unnoticed,
+            // and the caller has to wait until the lease expires there.
             _logger.LogDebug(e, "Could not subscribe to the releases of {Resource} on all nodes.", Resource);
         }
     }
 
     private void OnReleased(int node)
     {
-        lock (_gate)
+        lock (_lock)
         {
             _released.Add(node);
             if (_released.Count >= _awaited)
