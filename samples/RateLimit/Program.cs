@@ -4,23 +4,40 @@ using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 
-var connectionString = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
+var connectionString = args.FirstOrDefault()
+    ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis")
+    ?? "localhost:6379";
 await using var redis = await RedisDeployment.ConnectAsync(connectionString);
-await using var services = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
-await using var limiter = services.GetRequiredService<IRateLimiters>().CreatePartitioned<string>(
-    new TokenBucketLimit { Policy = "sample", TokenLimit = 5, TokensPerPeriod = 1, DecisionTimeout = TimeSpan.FromSeconds(5) },
-    customer => customer);
+
+var services = new ServiceCollection();
+services.AddSingleton(redis);
+services.AddRedisCoordinationCore();
+await using var provider = services.BuildServiceProvider();
+
+var limit = new TokenBucketLimit
+{
+    Policy = "sample",
+    TokenLimit = 5,
+    TokensPerPeriod = 1,
+    DecisionTimeout = TimeSpan.FromSeconds(5),
+};
+var limiters = provider.GetRequiredService<IRateLimiters>();
+await using var limiter = limiters.CreatePartitioned<string>(limit, customer => customer);
 
 var customer = $"anna-{Guid.NewGuid():N}";
 for (var request = 1; request <= 6; request++)
 {
     using var lease = await limiter.AcquireAsync(customer);
-    lease.TryGetMetadata(MetadataName.RetryAfter, out var retryAfter);
-    Console.WriteLine(lease.IsAcquired ? $"Request {request} is permitted." : $"Request {request} is refused for {retryAfter.TotalSeconds:0.0} s.");
-    if (!lease.IsAcquired)
+    if (lease.IsAcquired)
     {
-        await Task.Delay(retryAfter + TimeSpan.FromMilliseconds(20));
-        using var again = await limiter.AcquireAsync(customer);
-        Console.WriteLine(again.IsAcquired ? "Then it is permitted." : "Then it is refused.");
+        Console.WriteLine($"Request {request} is permitted.");
+        continue;
     }
+
+    lease.TryGetMetadata(MetadataName.RetryAfter, out var retryAfter);
+    Console.WriteLine($"Request {request} is refused for {retryAfter.TotalSeconds:0.0} s.");
+    await Task.Delay(retryAfter + TimeSpan.FromMilliseconds(20));
+
+    using var retry = await limiter.AcquireAsync(customer);
+    Console.WriteLine(retry.IsAcquired ? "Then it is permitted." : "Then it is refused.");
 }

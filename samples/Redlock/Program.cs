@@ -1,19 +1,25 @@
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
 
-// A lease on several independent servers. It is held when a majority of the servers has granted it, so a minority may be down.
+// A lease on several independent servers. A majority of the servers must grant it, so a minority may be down.
 // Run: dotnet run --project samples/Redlock host1:6379,host2:6379,host3:6379
 // The servers must have no replicas. A single server works for a first try, but then its failure loses the lease.
 
-var nodes = args.FirstOrDefault() ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis") ?? "localhost:6379";
+var nodes = args.FirstOrDefault()
+    ?? Environment.GetEnvironmentVariable("ConnectionStrings__redis")
+    ?? "localhost:6379";
 var ttl = TimeSpan.FromSeconds(2);
-await using var services = new ServiceCollection().AddRedlock("locks", options =>
+
+var services = new ServiceCollection();
+services.AddRedlock("locks", options =>
 {
     options.Nodes.Add(nodes);
-    // A server that has restarted may have forgotten its leases. It therefore grants none until this time has passed.
+
+    // A server that has restarted may have lost its leases. It therefore grants none until this time has passed.
     options.MaxTtl = ttl;
-}).BuildServiceProvider();
-var redlock = services.GetRequiredKeyedService<ILeaseProvider>("locks");
+});
+await using var provider = services.BuildServiceProvider();
+var redlock = provider.GetRequiredKeyedService<ILeaseProvider>("locks");
 
 try
 {

@@ -1,28 +1,33 @@
 using AspireRedis.Coordination;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination().AddHandler<HoldExpired, FreeSeat>("expiry");   // Reads ConnectionStrings:redis.
+builder.AddRedisCoordination()   // Reads ConnectionStrings:redis.
+    .AddHandler<HoldExpired, FreeSeat>("expiry");
 var app = builder.Build();
 
-// Exactly one buyer gets a seat, however many instances run. The record, the event and the timer are committed together.
-app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest request) => request.CommitAsync(async tx =>
-{
-    if (await tx.GetAsync<Seat>(id) is not null)
+// Exactly one buyer gets a seat, however many instances run. The record, the event and the timer commit together.
+app.MapPost("/seats/{id}/hold", (string id, string buyer, IIdempotentRequest request) =>
+    request.CommitAsync(async tx =>
     {
-        return Results.Conflict();
-    }
-    tx.Set(id, new Seat(buyer));
-    tx.Publish(new SeatHeld(id, buyer));
-    tx.Schedule(new HoldExpired(id), TimeSpan.FromSeconds(10), key: id);
-    return Results.Ok();
-})).RequireIdempotencyKey(key => key.IsOneTransaction = true);   // A repeated request gets the first answer.
+        if (await tx.GetAsync<Seat>(id) is not null)
+        {
+            return Results.Conflict();
+        }
+
+        tx.Set(id, new Seat(buyer));
+        tx.Publish(new SeatHeld(id, buyer));
+        tx.Schedule(new HoldExpired(id), TimeSpan.FromSeconds(10), key: id);
+        return Results.Ok();
+    }))
+    .RequireIdempotencyKey(key => key.IsOneTransaction = true);   // A repeated request gets the first response.
+
 app.Run();
 
 internal sealed record Seat(string Holder);
 internal sealed record SeatHeld(string Id, string Buyer);
 internal sealed record HoldExpired(string Id);
 
-// The handler is one transaction, which also marks the event as handled. It takes effect once, even if the process is killed.
+// The handler is one transaction, which also marks the event as handled. It takes effect once, even after a crash.
 internal sealed class FreeSeat : ITransactionalHandler<HoldExpired>
 {
     public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)

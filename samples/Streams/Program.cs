@@ -4,12 +4,21 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Streams;
 
-// A publisher, and a consumer group that handles each event at least once. Run: dotnet run --project samples/Streams [connection string]
+// A publisher, and a consumer group that handles each event at least once.
+// Run: dotnet run --project samples/Streams [connection string]
 
 var builder = Host.CreateApplicationBuilder();
 builder.Logging.SetMinimumLevel(LogLevel.Error);
-builder.Configuration["ConnectionStrings:redis"] = args.FirstOrDefault() ?? builder.Configuration["ConnectionStrings:redis"] ?? "localhost:6379";
-builder.AddRedisCoordination().AddHandler<Parcel, ParcelHandler>("carriers", group => group.RetryDelay = TimeSpan.FromMilliseconds(100));
+builder.Configuration["ConnectionStrings:redis"] = args.FirstOrDefault()
+    ?? builder.Configuration["ConnectionStrings:redis"]
+    ?? "localhost:6379";
+
+var redis = builder.AddRedisCoordination();
+redis.AddHandler<Parcel, ParcelHandler>("carriers", group =>
+{
+    group.RetryDelay = TimeSpan.FromMilliseconds(100);
+});
+
 using var parcelsLeft = new CountdownEvent(3);
 builder.Services.AddSingleton(parcelsLeft);
 

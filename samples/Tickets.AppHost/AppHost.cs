@@ -1,4 +1,12 @@
 var builder = DistributedApplication.CreateBuilder(args);
-var redis = builder.AddRedisSentinel("redis").WithReplicas(2).WithSentinels(3).WithPassword();
-builder.AddDotnetProject("tickets", "../Tickets/Tickets.csproj").WithReference(redis).WaitFor(redis);
+
+var redis = builder.AddRedisSentinel("redis")
+    .WithReplicas(2)
+    .WithSentinels(3)
+    .WithPassword();
+
+builder.AddDotnetProject("tickets", "../Tickets/Tickets.csproj")
+    .WithReference(redis)
+    .WaitFor(redis);
+
 builder.Build().Run();

@@ -4,7 +4,16 @@ using AspireRedis.Coordination;
 namespace Tickets;
 
 [JsonConverter(typeof(JsonStringEnumConverter<Status>))]
-public enum Status { Held, Expired, Confirmed, Paid, Issued, Failed, Refunded }
+public enum Status
+{
+    Held,
+    Expired,
+    Confirmed,
+    Paid,
+    Issued,
+    Failed,
+    Refunded,
+}
 
 // Records. A seat is free if it has no record. A booking is the fold of its events.
 public sealed record Seat(string BookingId);
@@ -33,18 +42,25 @@ internal static class Bookings
         .Fold<BookingFailed>((booking, _) => booking with { Status = Status.Failed })
         .Fold<BookingRefunded>((booking, _) => booking with { Status = Status.Refunded });
 
-    /// <summary>Appends an event to a booking. Returns false if the booking has moved on, so that a late event does nothing.</summary>
-    public static async Task<bool> MoveAsync(this IRedisTransaction tx, string id, Status from, object happened)
+    /// <summary>Appends an event to a booking that has the expected status. A late event therefore does nothing.</summary>
+    /// <returns>true if the event was appended; otherwise, false.</returns>
+    public static async Task<bool> TryAppendAsync(this IRedisTransaction tx, string id, Status expected, object change)
     {
-        if (await tx.GetAsync<Booking>(id) is not { } booking || booking.Status != from)
+        var booking = await tx.GetAsync<Booking>(id);
+        if (booking is null || booking.Status != expected)
         {
             return false;
         }
-        await tx.AppendAsync<Booking>(id, happened);
-        if (happened is BookingExpired or BookingFailed)
+
+        await tx.AppendAsync<Booking>(id, change);
+        if (change is BookingExpired or BookingFailed)
         {
-            Array.ForEach(booking.Seats, tx.Delete<Seat>);
+            foreach (var seat in booking.Seats)
+            {
+                tx.Delete<Seat>(seat);
+            }
         }
+
         return true;
     }
 }

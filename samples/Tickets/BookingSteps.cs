@@ -2,39 +2,75 @@ using AspireRedis.Coordination;
 
 namespace Tickets;
 
-/// <summary>Charges, issues and refunds. Each step calls the other system first, and then appends an event to the booking.</summary>
-internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, TicketPrinter printer)
-    : ITransactionalHandler<HoldExpired>, IEventHandler<BookingConfirmed>, IEventHandler<BookingPaid>, IEventHandler<BookingFailed>,
-        IGiveUpHandler<BookingConfirmed>, IGiveUpHandler<BookingPaid>
+/// <summary>Charges, issues and refunds. Each step calls the other system, and then appends an event.</summary>
+internal sealed class BookingSteps(IRedisStore store, PaymentGateway gateway, TicketPrinter printer) :
+    ITransactionalHandler<HoldExpired>,
+    IEventHandler<BookingConfirmed>,
+    IEventHandler<BookingPaid>,
+    IEventHandler<BookingFailed>,
+    IGiveUpHandler<BookingConfirmed>,
+    IGiveUpHandler<BookingPaid>
 {
     public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
-        => tx.MoveAsync(message.Id, Status.Held, new BookingExpired(message.Id));
+    {
+        return tx.TryAppendAsync(message.Id, Status.Held, new BookingExpired(message.Id));
+    }
 
-    public Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Confirmed, gateway.ChargeAsync, new BookingPaid(message.Id), cancellationToken);
-
-    public Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Paid, printer.IssueAsync, new TicketsIssued(message.Id), cancellationToken);
-
-    public Task HandleAsync(BookingFailed message, EventContext context, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Failed, gateway.RefundAsync, new BookingRefunded(message.Id), cancellationToken);
-
-    // The charge may have succeeded although its reply was lost, so this case needs a refund too.
-    public Task HandleGiveUpAsync(BookingConfirmed message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Confirmed, null, new BookingFailed(message.Id), cancellationToken);
-
-    public Task HandleGiveUpAsync(BookingPaid message, EventContext context, string reason, CancellationToken cancellationToken)
-        => StepAsync(context, message.Id, Status.Paid, null, new BookingFailed(message.Id), cancellationToken);
-
-    private async Task StepAsync(
-        EventContext context, string id, Status from, Func<Booking, CancellationToken, Task>? callAsync, object happened,
-        CancellationToken token)
+    public async Task HandleAsync(BookingConfirmed message, EventContext context, CancellationToken cancellationToken)
     {
         // Without this check, requeuing a dead letter would charge for a booking that was refunded.
-        if (callAsync is not null && await store.GetAsync<Booking>(id, token) is { } booking && booking.Status == from)
+        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
+        if (booking?.Status == Status.Confirmed)
         {
-            await callAsync(booking, token);
+            await gateway.ChargeAsync(booking, cancellationToken);
         }
-        await context.CommitAsync(tx => tx.MoveAsync(id, from, happened), token);
+
+        var paid = new BookingPaid(message.Id);
+        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Confirmed, paid), cancellationToken);
+    }
+
+    public async Task HandleAsync(BookingPaid message, EventContext context, CancellationToken cancellationToken)
+    {
+        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
+        if (booking?.Status == Status.Paid)
+        {
+            await printer.IssueAsync(booking, cancellationToken);
+        }
+
+        var issued = new TicketsIssued(message.Id);
+        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Paid, issued), cancellationToken);
+    }
+
+    public async Task HandleAsync(BookingFailed message, EventContext context, CancellationToken cancellationToken)
+    {
+        var booking = await store.GetAsync<Booking>(message.Id, cancellationToken);
+        if (booking?.Status == Status.Failed)
+        {
+            await gateway.RefundAsync(booking, cancellationToken);
+        }
+
+        var refunded = new BookingRefunded(message.Id);
+        await context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Failed, refunded), cancellationToken);
+    }
+
+    public Task HandleGiveUpAsync(
+        BookingConfirmed message,
+        EventContext context,
+        string reason,
+        CancellationToken cancellationToken)
+    {
+        // The charge may have succeeded although its reply was lost, so this case needs a refund too.
+        var failed = new BookingFailed(message.Id);
+        return context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Confirmed, failed), cancellationToken);
+    }
+
+    public Task HandleGiveUpAsync(
+        BookingPaid message,
+        EventContext context,
+        string reason,
+        CancellationToken cancellationToken)
+    {
+        var failed = new BookingFailed(message.Id);
+        return context.CommitAsync(tx => tx.TryAppendAsync(message.Id, Status.Paid, failed), cancellationToken);
     }
 }

@@ -10,7 +10,8 @@ internal static class AvailabilitySnippets
     public static async Task RunAsync(string connectionString, ILogger<PlannedSwitchover> logger)
     {
         #region switchover
-        var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(connectionString), logger);
+        var connection = ConfigurationOptions.Parse(connectionString);
+        var switchover = new PlannedSwitchover(connection, logger);
         PlannedSwitchoverResult result = await switchover.RunAsync();
         #endregion
         logger.LogInformation("{Result}", result);
@@ -19,7 +20,8 @@ internal static class AvailabilitySnippets
     public static async Task WriteAsync(IRedisStore store, string id, Order order)
     {
         #region durable-write
-        await store.WriteAsync(tx => tx.Set(id, order), new() { Durability = Durability.Replica });
+        var options = new TransactionOptions { Durability = Durability.Replica };
+        await store.WriteAsync(tx => tx.Set(id, order), options);
         #endregion
     }
 

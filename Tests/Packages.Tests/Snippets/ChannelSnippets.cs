@@ -9,9 +9,11 @@ internal static class ChannelSnippets
     public static async Task UseAsync(IHostApplicationBuilder builder, IChannels channels)
     {
         #region channel-use
-        builder.AddRedisCoordination().AddChannelHandler<PriceChanged, PriceBoard>();
+        builder.AddRedisCoordination()
+            .AddChannelHandler<PriceChanged, PriceBoard>();
 
-        await channels.SendAsync(new PriceChanged("chair"));   // Inject IChannels. In a transaction, call tx.Send.
+        // Inject IChannels. In a transaction, call tx.Send instead.
+        await channels.SendAsync(new PriceChanged("chair"));
         #endregion
     }
 
@@ -20,10 +22,16 @@ internal static class ChannelSnippets
 
     internal sealed class PriceBoard(PriceCache cache) : IChannelHandler<PriceChanged>
     {
-        public Task HandleAsync(PriceChanged message, CancellationToken cancellationToken) => cache.RemoveAsync(message.Sku);
+        public Task HandleAsync(PriceChanged message, CancellationToken cancellationToken)
+        {
+            return cache.RemoveAsync(message.Sku);
+        }
 
-        // Messages may have been lost, and it is unknown which.
-        public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken) => cache.ClearAsync();
+        public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
+        {
+            // Messages may have been lost, so any cached price may be stale.
+            return cache.ClearAsync();
+        }
     }
     #endregion
 

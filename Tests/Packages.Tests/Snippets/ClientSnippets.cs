@@ -29,9 +29,9 @@ internal static class ClientSnippets
         #region operator-page
         app.MapOperatorPage("/operations", page =>
         {
-            page.ViewPolicy = "support";       // Who may look. Include the operators.
-            page.ActionPolicy = "operators";   // Who may also act.
-            page.Records.Add("order");         // The record types that it may show.
+            page.ViewPolicy = "support";       // Users who may view the page. Include the operators.
+            page.ActionPolicy = "operators";   // Users who may also make changes.
+            page.Records.Add("order");         // The record types that the page may show.
             page.HiddenFields.Add("email");
         });
         #endregion

@@ -17,8 +17,9 @@ internal static class ClusterSnippets
     public static async Task SwitchOverAsync(ILogger<ClusterSwitchover> logger)
     {
         #region switchover
-        var switchover = new ClusterSwitchover(ConfigurationOptions.Parse("10.0.0.1:6379"), logger);
-        PlannedSwitchoverResult result = await switchover.RunAsync("orders:{5}");   // the shard that has this key
+        var connection = ConfigurationOptions.Parse("10.0.0.1:6379");
+        var switchover = new ClusterSwitchover(connection, logger);
+        PlannedSwitchoverResult result = await switchover.RunAsync("orders:{5}");   // The shard that has this key.
         #endregion
         Console.WriteLine(result.To);
     }

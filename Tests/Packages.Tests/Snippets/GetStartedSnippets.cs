@@ -11,10 +11,12 @@ internal static class GetStartedSnippets
     public static async Task LockAsync(ISupplier supplier, IDatabase database)
     {
         #region lock
-        await using var redis = await RedisDeployment.ConnectAsync("localhost:6379");   // Create these two once per process.
+        // Create these two once per process.
+        await using var redis = await RedisDeployment.ConnectAsync("localhost:6379");
         await using var locks = new RedisLeaseProvider(redis);
 
-        await using var import = await locks.AcquireAsync("lock:price-import");   // Throws if it is not free within 10 seconds.
+        // Throws if the lock is not free within 10 seconds.
+        await using var import = await locks.AcquireAsync("lock:price-import");
         var prices = await supplier.GetPricesAsync(import.LostToken);
         await database.SavePricesAsync(prices, import.FencingToken, import.LostToken);
         #endregion
@@ -36,8 +38,13 @@ internal static class GetStartedSnippets
     {
         #region without-host
         await using var redis = await RedisDeployment.ConnectAsync(connectionString);
-        await using var services = new ServiceCollection().AddSingleton(redis).AddRedisCoordinationCore().Services.BuildServiceProvider();
-        var store = services.GetRequiredService<IRedisStore>();
+
+        var services = new ServiceCollection();
+        services.AddSingleton(redis);
+        services.AddRedisCoordinationCore();
+
+        await using var provider = services.BuildServiceProvider();
+        var store = provider.GetRequiredService<IRedisStore>();
         #endregion
     }
 

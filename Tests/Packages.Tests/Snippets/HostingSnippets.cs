@@ -27,7 +27,9 @@ internal static class HostingSnippets
     public static void Cluster(IDistributedApplicationBuilder builder, IResourceBuilder<DotnetProjectResource> api)
     {
         #region redis-cluster
-        var cluster = builder.AddRedisCluster("redis").WithPrimaries(3).WithReplicas(1);
+        var cluster = builder.AddRedisCluster("redis")
+            .WithPrimaries(3)
+            .WithReplicas(1);
         api.WithReference(cluster).WaitFor(cluster);
         #endregion
     }
@@ -40,17 +42,24 @@ internal static class HostingSnippets
         #endregion
     }
 
-    public static void Regions(IDistributedApplicationBuilder builder, IResourceBuilder<RedisSentinelResource> redis,
-        IResourceBuilder<DotnetProjectResource> agent, IResourceBuilder<DotnetProjectResource> agentOfStandby,
-        IResourceBuilder<DotnetProjectResource> api, IResourceBuilder<DotnetProjectResource> apiOfStandby)
+    public static void Regions(
+        IDistributedApplicationBuilder builder,
+        IResourceBuilder<RedisSentinelResource> redis,
+        IResourceBuilder<DotnetProjectResource> agent,
+        IResourceBuilder<DotnetProjectResource> standbyAgent,
+        IResourceBuilder<DotnetProjectResource> api,
+        IResourceBuilder<DotnetProjectResource> standbyApi)
     {
         #region regions
         var witnesses = builder.AddRedlockNodes("witnesses", 3);
-        var regions = redis.WithStandbyRegion("eu", witnesses, activeRegion: "us").WithLink(latency: TimeSpan.FromMilliseconds(40));
+        var regions = redis
+            .WithStandbyRegion("eu", witnesses, activeRegion: "us")
+            .WithLink(latency: TimeSpan.FromMilliseconds(40));
+
         agent.WithRegionControl(regions, standby: false);
-        agentOfStandby.WithRegionControl(regions, standby: true);
+        standbyAgent.WithRegionControl(regions, standby: true);
         api.WithRegion(regions, standby: false);
-        apiOfStandby.WithRegion(regions, standby: true);
+        standbyApi.WithRegion(regions, standby: true);
         #endregion
     }
 
@@ -58,7 +67,9 @@ internal static class HostingSnippets
     {
         #region server
         var redis = builder.AddRedisServer("redis").WithDataVolume();
-        api.WithReference(redis).WaitFor(redis).WithOperatorPage();
+        api.WithReference(redis)
+            .WaitFor(redis)
+            .WithOperatorPage();
         #endregion
     }
 }

@@ -15,19 +15,41 @@ internal static class RateLimitSnippets
     {
         #region middleware
         builder.AddRedisCoordination();
-        builder.Services.AddRateLimiter(options => options.OnRejected = (context, _)
-            => new ValueTask(context.Lease.RateLimitProblem().ExecuteAsync(context.HttpContext)));
+        builder.Services.AddRateLimiter(options =>
+        {
+            options.OnRejected = async (context, _) =>
+            {
+                var problem = context.Lease.RateLimitProblem();
+                await problem.ExecuteAsync(context.HttpContext);
+            };
+        });
+
         builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
         {
-            var perAddress = new TokenBucketLimit { Policy = "per-address", TokenLimit = 200, TokensPerPeriod = 100 };
-            options.GlobalLimiter = limiters.CreatePartitioned<HttpContext>(
-                perAddress, context => $"{context.Connection.RemoteIpAddress}").WithResponseFields();
+            var perAddress = new TokenBucketLimit
+            {
+                Policy = "per-address",
+                TokenLimit = 200,
+                TokensPerPeriod = 100,
+            };
+            options.GlobalLimiter = limiters
+                .CreatePartitioned<HttpContext>(perAddress, context => $"{context.Connection.RemoteIpAddress}")
+                .WithResponseFields();
 
             // For endpoints with RequireRateLimiting("per-key"). Requests without a key share one limit.
-            var perKey = new TokenBucketLimit { Policy = "per-key", TokenLimit = 20, TokensPerPeriod = 10 };
-            options.AddPolicy("per-key", context => RateLimitPartition.Get(
-                $"{context.Request.Headers["X-Api-Key"]}", key => limiters.Create(perKey, partition: key)));
+            var perKey = new TokenBucketLimit
+            {
+                Policy = "per-key",
+                TokenLimit = 20,
+                TokensPerPeriod = 10,
+            };
+            options.AddPolicy("per-key", context =>
+            {
+                var apiKey = context.Request.Headers["X-Api-Key"].ToString();
+                return RateLimitPartition.Get(apiKey, key => limiters.Create(perKey, partition: key));
+            });
         });
+
         var app = builder.Build();
         app.UseRateLimiter();
         #endregion
@@ -36,7 +58,13 @@ internal static class RateLimitSnippets
     public static TokenBucketLimit Block()
     {
         #region block
-        var perCustomer = new TokenBucketLimit { Policy = "per-customer", TokenLimit = 2000, TokensPerPeriod = 1000, BlockSize = 50 };
+        var perCustomer = new TokenBucketLimit
+        {
+            Policy = "per-customer",
+            TokenLimit = 2000,
+            TokensPerPeriod = 1000,
+            BlockSize = 50,
+        };
         #endregion
         return perCustomer;
     }
@@ -44,13 +72,20 @@ internal static class RateLimitSnippets
     public static async Task ConcurrencyAsync(IRateLimiters limiters, CancellationToken cancellationToken)
     {
         #region concurrency
-        await using var supplier = limiters.Create(
-            new ConcurrencyLimit { Policy = "supplier", PermitLimit = 5, QueueLimit = 100, QueueTimeout = TimeSpan.FromSeconds(10) },
-            partition: "");
-        using RateLimitLease lease = await supplier.AcquireAsync(permitCount: 2, cancellationToken);   // a heavy call counts as two
+        var limit = new ConcurrencyLimit
+        {
+            Policy = "supplier",
+            PermitLimit = 5,
+            QueueLimit = 100,
+            QueueTimeout = TimeSpan.FromSeconds(10),
+        };
+        await using var supplier = limiters.Create(limit, partition: "");
+
+        // An expensive call takes two permits.
+        using RateLimitLease lease = await supplier.AcquireAsync(permitCount: 2, cancellationToken);
         if (lease.IsAcquired)
         {
-            // ... until the lease is disposed
+            // Call the supplier. The permits are held until the lease is disposed.
         }
         #endregion
     }

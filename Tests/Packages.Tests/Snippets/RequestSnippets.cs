@@ -18,11 +18,14 @@ internal static class RequestSnippets
         #region endpoint
         app.MapPost("/payments", async (Payment payment, IIdempotentRequest request, IGateway gateway) =>
         {
-            await gateway.ChargeAsync(payment.Amount, idempotencyKey: request.Id);   // At least once.
-            return await request.CommitAsync(async tx =>                             // Once.
+            // Runs at least once.
+            await gateway.ChargeAsync(payment.Amount, idempotencyKey: request.Id);
+
+            // Takes effect once.
+            return await request.CommitAsync(async tx =>
             {
-                var earlier = await tx.GetAsync<Total>(payment.Customer);
-                tx.Set(payment.Customer, new Total((earlier?.Amount ?? 0) + payment.Amount));
+                var total = await tx.GetAsync<Total>(payment.Customer) ?? new Total(0);
+                tx.Set(payment.Customer, new Total(total.Amount + payment.Amount));
                 tx.Set(request.Id, payment);
                 return TypedResults.Created($"/payments/{request.Id}");
             });
@@ -33,7 +36,8 @@ internal static class RequestSnippets
     public static void Configure(RedisCoordinationBuilder redis, Partitions orders)
     {
         #region partitions
-        redis.PartitionIdempotencyKeys(orders).Partition(orders).Record<Order>();
+        redis.PartitionIdempotencyKeys(orders);
+        redis.Partition(orders).Record<Order>();
         #endregion
     }
 
@@ -41,16 +45,21 @@ internal static class RequestSnippets
     [ApiController]
     public sealed class SeatsController(IIdempotentRequest request) : ControllerBase
     {
-        [HttpPost("/seats/{id}"), RequireIdempotencyKey]
-        public async Task<IActionResult> HoldAsync(string id, Seat seat) => await request.CommitAsync<IActionResult>(async tx =>
+        [HttpPost("/seats/{id}")]
+        [RequireIdempotencyKey]
+        public async Task<IActionResult> HoldAsync(string id, Seat seat)
         {
-            if (await tx.GetAsync<Seat>(id) is not null)
+            return await request.CommitAsync<IActionResult>(async tx =>
             {
-                return Conflict();
-            }
-            tx.Set(id, seat);
-            return Ok();
-        });
+                if (await tx.GetAsync<Seat>(id) is not null)
+                {
+                    return Conflict();
+                }
+
+                tx.Set(id, seat);
+                return Ok();
+            });
+        }
     }
     #endregion
 

@@ -23,10 +23,12 @@ internal static class ScheduleSnippets
     public static void AddServices(IHostApplicationBuilder builder, TimeZoneInfo timeZone)
     {
         #region add-leader
-        builder.AddRedisCoordination().AddLeaderService<PriceImport>("price-import");
+        builder.AddRedisCoordination()
+            .AddLeaderService<PriceImport>("price-import");
         #endregion
         #region add-job
-        builder.AddRedisCoordination().AddRecurringJob<NightlyReport>("nightly-report", "0 2 * * *", job => job.TimeZone = timeZone);
+        builder.AddRedisCoordination()
+            .AddRecurringJob<NightlyReport>("nightly-report", "0 2 * * *", job => job.TimeZone = timeZone);
         #endregion
     }
 
@@ -70,7 +72,10 @@ internal static class ScheduleSnippets
     internal sealed class NightlyReport(IReports reports) : IRecurringJob
     {
         public Task RunAsync(RecurringJobContext context, CancellationToken cancellationToken)
-            => reports.SendAsync(DateOnly.FromDateTime(context.Occurrence.Date), cancellationToken);
+        {
+            var day = DateOnly.FromDateTime(context.Occurrence.Date);
+            return reports.SendAsync(day, cancellationToken);
+        }
     }
     #endregion
 }

@@ -9,8 +9,16 @@ internal static class ScriptSnippets
     {
         private static readonly RedisScript s_sell = RedisScript.Load<Stock>("sell");
 
-        public async Task<int> SellAsync(string item, int quantity) => (int)await redis.EvaluateAsync(
-            s_sell, [$"stock:{{{item}}}"], [quantity], new() { Locks = [$"lock:{{{item}}}"], Durability = Durability.Replica });
+        public async Task<int> SellAsync(string item, int quantity)
+        {
+            var options = new ScriptOptions
+            {
+                Locks = [$"lock:{{{item}}}"],
+                Durability = Durability.Replica,
+            };
+            var result = await redis.EvaluateAsync(s_sell, [$"stock:{{{item}}}"], [quantity], options);
+            return (int)result;
+        }
     }
     #endregion
 }

@@ -9,7 +9,10 @@ internal static class SecuritySnippets
     {
         #region access-rules
         var rules = new RedisAccessRules()
-            .Records("order").Publishes("events:order-paid").Handles("payments", "events:order-placed").Locks("lock:");
+            .Records("order")
+            .Publishes("events:order-paid")
+            .Handles("payments", "events:order-placed")
+            .Locks("lock:");
         Console.WriteLine($"ACL SETUSER orders on >{password} {rules}");
         #endregion
     }

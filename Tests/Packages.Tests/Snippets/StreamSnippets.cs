@@ -9,25 +9,39 @@ internal static class StreamSnippets
     public static async Task PublishAsync(IHostApplicationBuilder builder, IEventPublisher events, OrderPlaced placed)
     {
         #region consume
-        builder.AddRedisCoordination().AddHandler<OrderPlaced, Payments>("payments");
+        builder.AddRedisCoordination()
+            .AddHandler<OrderPlaced, Payments>("payments");
         #endregion
         #region publish
         await events.PublishAsync(new OrderPlaced("order-7", "ann", 49.90m));
         #endregion
         #region headers
-        await events.PublishAsync(placed, new() { Headers = new Dictionary<string, string> { ["tenant"] = "north" } });
+        var headers = new Dictionary<string, string> { ["tenant"] = "north" };
+        await events.PublishAsync(placed, new() { Headers = headers });
         #endregion
     }
 
     public static async Task ShipAsync(
-        IRedisStore store, ICarrier carrier, EventContext context, string id, CancellationToken cancellationToken)
+        IRedisStore store,
+        ICarrier carrier,
+        EventContext context,
+        string id,
+        CancellationToken cancellationToken)
     {
 #pragma warning disable CA2016 // The page leaves out the tokens, so that its lines stay short.
         #region once
-        await store.WriteAsync(tx => tx.Set(id, new Attempt(context.DeliveryCount)), new() { IsRepeatable = true });   // In each attempt.
-        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));                                    // Once.
-        await carrier.BookAsync(id, cancellationToken);                                                                // At least once.
-        await context.CommitAsync(tx => tx.Publish(new OrderShipped(id)));                                             // The final commit.
+        // Takes effect in each attempt.
+        var repeatable = new TransactionOptions { IsRepeatable = true };
+        await store.WriteAsync(tx => tx.Set(id, new Attempt(context.DeliveryCount)), repeatable);
+
+        // Takes effect once.
+        await context.OnceAsync("label", tx => tx.Publish(new LabelRequested(id)));
+
+        // Runs at least once.
+        await carrier.BookAsync(id, cancellationToken);
+
+        // The final commit.
+        await context.CommitAsync(tx => tx.Publish(new OrderShipped(id)));
         #endregion
 #pragma warning restore CA2016
     }
@@ -35,7 +49,8 @@ internal static class StreamSnippets
     public static void Configure(RedisCoordinationBuilder redis)
     {
         #region partitions
-        redis.Partition("orders", 16).Event<OrderPlaced>(placed => placed.OrderId);
+        redis.Partition("orders", 16)
+            .Event<OrderPlaced>(placed => placed.OrderId);
         #endregion
         #region add-batches
         redis.AddBatchHandler<OrderPlaced, Revenue>("revenue");
@@ -61,8 +76,12 @@ internal static class StreamSnippets
     {
         public async Task HandleAsync(OrderPlaced message, EventContext context, CancellationToken cancellationToken)
         {
-            await gateway.ChargeAsync(message.Total, idempotencyKey: context.EventId, cancellationToken);   // At least once.
-            await context.CommitAsync(tx => tx.Publish(new OrderPaid(message.OrderId)), cancellationToken);   // Once.
+            // Runs at least once.
+            await gateway.ChargeAsync(message.Total, idempotencyKey: context.EventId, cancellationToken);
+
+            // Takes effect once.
+            var paid = new OrderPaid(message.OrderId);
+            await context.CommitAsync(tx => tx.Publish(paid), cancellationToken);
         }
     }
     #endregion
@@ -71,22 +90,34 @@ internal static class StreamSnippets
     public sealed class Shipping(ICarrier carrier) : IEventHandler<OrderPaid>, IGiveUpHandler<OrderPaid>
     {
         public Task HandleAsync(OrderPaid message, EventContext context, CancellationToken cancellationToken)
-            => carrier.BookAsync(message.OrderId, cancellationToken);
+        {
+            return carrier.BookAsync(message.OrderId, cancellationToken);
+        }
 
-        public Task HandleGiveUpAsync(OrderPaid message, EventContext context, string reason, CancellationToken cancellationToken)
-            => context.CommitAsync(tx => tx.Publish(new RefundRequested(message.OrderId)), cancellationToken);
+        public Task HandleGiveUpAsync(
+            OrderPaid message,
+            EventContext context,
+            string reason,
+            CancellationToken cancellationToken)
+        {
+            var refund = new RefundRequested(message.OrderId);
+            return context.CommitAsync(tx => tx.Publish(refund), cancellationToken);
+        }
     }
     #endregion
 
     #region batches
     public sealed class Revenue : IBatchHandler<OrderPlaced>
     {
-        public Task HandleAsync(EventBatch<OrderPlaced> batch, CancellationToken cancellationToken) => batch.CommitAsync(async tx =>
+        public Task HandleAsync(EventBatch<OrderPlaced> batch, CancellationToken cancellationToken)
         {
-            var earlier = await tx.GetAsync<Total>("revenue");
             var added = batch.Events.Sum(placed => placed.Message.Total);
-            tx.Set("revenue", new Total((earlier?.Amount ?? 0) + added));
-        }, cancellationToken);
+            return batch.CommitAsync(async tx =>
+            {
+                var total = await tx.GetAsync<Total>("revenue") ?? new Total(0);
+                tx.Set("revenue", new Total(total.Amount + added));
+            }, cancellationToken);
+        }
     }
     #endregion
 

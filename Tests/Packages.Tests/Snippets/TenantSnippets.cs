@@ -46,7 +46,8 @@ public sealed class WebhookSender(HttpClient http) : IEventHandler<Webhook>
         if (response.StatusCode == HttpStatusCode.TooManyRequests)
         {
             var seconds = response.Headers.RetryAfter?.Delta?.TotalSeconds ?? 30;
-            throw new RetryLaterException(TimeSpan.FromSeconds(Math.Clamp(seconds, 1, 3600)), RetryScope.FairnessKey);
+            var delay = TimeSpan.FromSeconds(Math.Clamp(seconds, 1, 3600));
+            throw new RetryLaterException(delay, RetryScope.FairnessKey);
         }
 
         response.EnsureSuccessStatusCode();

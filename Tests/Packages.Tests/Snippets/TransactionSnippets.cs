@@ -13,17 +13,24 @@ internal static class TransactionSnippets
 
     public sealed class Bank(IRedisStore store)
     {
-        public Task<bool> TransferAsync(string from, string to, decimal amount) => store.TransactAsync(async tx =>
+        public Task<bool> TransferAsync(string from, string to, decimal amount)
         {
-            if (await tx.GetAsync<Account>(from) is not { } source || source.Balance < amount)
+            return store.TransactAsync(async tx =>
             {
-                return false;
-            }
-            tx.Set(from, new Account(source.Balance - amount));
-            tx.Set(to, new Account((await tx.GetAsync<Account>(to))?.Balance + amount ?? amount));
-            tx.Publish(new MoneySent(from, to, amount));
-            return true;
-        });
+                var source = await tx.GetAsync<Account>(from);
+                if (source is null || source.Balance < amount)
+                {
+                    return false;
+                }
+
+                tx.Set(from, new Account(source.Balance - amount));
+
+                var target = await tx.GetAsync<Account>(to) ?? new Account(Balance: 0);
+                tx.Set(to, new Account(target.Balance + amount));
+                tx.Publish(new MoneySent(from, to, amount));
+                return true;
+            });
+        }
     }
     #endregion
 
@@ -32,15 +39,20 @@ internal static class TransactionSnippets
         #region locks
         await using var audit = await leases.AcquireAsync("lock:accounts");
         var corrected = await ComputeBalanceAsync(audit.LostToken);
-        await store.WriteAsync(tx => tx.Set("ann", corrected), new() { Leases = [audit] });   // Throws if the lease was lost.
+
+        // Throws if the lease was lost.
+        var underLease = new TransactionOptions { Leases = [audit] };
+        await store.WriteAsync(tx => tx.Set("ann", corrected), underLease);
 
         // Elsewhere: this transaction waits while an audit holds the lock.
-        await store.WriteAsync(tx => tx.Delete<Account>("bob"), new() { Locks = ["lock:accounts"] });
+        var withLock = new TransactionOptions { Locks = ["lock:accounts"] };
+        await store.WriteAsync(tx => tx.Delete<Account>("bob"), withLock);
         #endregion
 
         #region settings
         var accounts = new Partitions("accounts", 16);
-        builder.AddRedisCoordination().Partition(accounts)
+        builder.AddRedisCoordination()
+            .Partition(accounts)
             .Record<Account>()
             .Event<MoneySent>(sent => sent.From);
         #endregion

@@ -16,7 +16,9 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(s_timeout);
-        var results = await Task.WhenAll(options.Value.Registrations.Select(check => RunAsync(check, timeout.Token))).ConfigureAwait(false);
+
+        var checks = options.Value.Registrations.Select(check => RunAsync(check, timeout.Token));
+        var results = await Task.WhenAll(checks).ConfigureAwait(false);
         return [.. results.OfType<FailedCheck>()];
     }
 
@@ -34,8 +36,15 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         }
         catch (Exception e)
         {
-            result = new(check.FailureStatus, token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message);
+            var description = token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message;
+            result = new HealthCheckResult(check.FailureStatus, description);
         }
-        return result.Status == HealthStatus.Healthy ? null : new(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
+
+        if (result.Status == HealthStatus.Healthy)
+        {
+            return null;
+        }
+
+        return new FailedCheck(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
     }
 }

@@ -13,7 +13,10 @@ public sealed class CommitResult<TResult> : ActionResult, IResult, IEndpointMeta
 {
     private readonly IResult _response;
 
-    internal CommitResult(IResult response) => _response = response;
+    internal CommitResult(IResult response)
+    {
+        _response = response;
+    }
 
     /// <inheritdoc/>
     public override Task ExecuteResultAsync(ActionContext context) => _response.ExecuteAsync(context.HttpContext);
@@ -26,7 +29,8 @@ public sealed class CommitResult<TResult> : ActionResult, IResult, IEndpointMeta
         if (type.IsAssignableTo(typeof(IEndpointMetadataProvider)))
         {
             // C# cannot call a static interface method of a type parameter that has no constraint.
-            var populate = typeof(CommitResult<TResult>).GetMethod(nameof(Populate), BindingFlags.NonPublic | BindingFlags.Static)!;
+            var populate = typeof(CommitResult<TResult>)
+                .GetMethod(nameof(Populate), BindingFlags.NonPublic | BindingFlags.Static)!;
             populate.MakeGenericMethod(type).Invoke(null, [method, builder]);
             return;
         }
@@ -39,5 +43,8 @@ public sealed class CommitResult<TResult> : ActionResult, IResult, IEndpointMeta
     }
 
     private static void Populate<T>(MethodInfo method, EndpointBuilder builder)
-        where T : IEndpointMetadataProvider => T.PopulateMetadata(method, builder);
+        where T : IEndpointMetadataProvider
+    {
+        T.PopulateMetadata(method, builder);
+    }
 }

@@ -14,14 +14,17 @@ internal static class Fingerprint
     public static string Of(params IEnumerable<string?> parts)
     {
         var text = string.Concat(parts.Select(part => $"{part?.Length}:{part}:"));
-        return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)), 0, 16);
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(text));
+        return Convert.ToHexStringLower(hash, 0, 16);
     }
 
     /// <summary>Hashes the method, the URL and the content of a request whose body is buffered.</summary>
     /// <exception cref="InvalidDataException">The form is invalid.</exception>
     public static async Task<string> OfAsync(HttpRequest request, bool ignoreHost)
     {
-        List<string?> parts = [request.Method, ignoreHost ? null : request.Host.Host.ToUpperInvariant(), request.GetEncodedPathAndQuery()];
+        var host = ignoreHost ? null : request.Host.Host.ToUpperInvariant();
+        List<string?> parts = [request.Method, host, request.GetEncodedPathAndQuery()];
+
         request.Body.Position = 0;
         if (request.HasFormContentType)
         {
@@ -32,15 +35,17 @@ internal static class Fingerprint
             parts.Add(await HashAsync(request.Body, request).ConfigureAwait(false));
             if (request.ContentLength > 0 && request.Body.Position == 0)
             {
-                throw new InvalidOperationException("A middleware has consumed the request's body, so it cannot be compared with that of "
-                    + "a repeated request. Call EnableBuffering before you read the body.");
+                throw new InvalidOperationException(
+                    "A middleware has consumed the request's body, so it cannot be compared with that of a repeated "
+                    + "request. Call EnableBuffering before you read the body.");
             }
         }
         request.Body.Position = 0;
         return Of(parts);
     }
 
-    // The bytes of a form would not do: a middleware may have consumed them, and each repetition can have a new boundary and token.
+    // A form cannot be compared by its bytes: a middleware may have consumed them, and each repetition can have a new
+    // boundary and token.
     private static async Task AddFormAsync(HttpRequest request, List<string?> parts)
     {
         IFormCollection form;
@@ -52,18 +57,26 @@ internal static class Fingerprint
         {
             throw new InvalidDataException("The form is incomplete.", e);
         }
-        var token = request.HttpContext.RequestServices.GetRequiredService<IOptions<AntiforgeryOptions>>().Value.FormFieldName;
-        foreach (var field in form.Where(field => field.Key != token).OrderBy(field => field.Key, StringComparer.Ordinal))
+
+        var antiforgery = request.HttpContext.RequestServices.GetRequiredService<IOptions<AntiforgeryOptions>>();
+        var fields = form
+            .Where(field => field.Key != antiforgery.Value.FormFieldName)
+            .OrderBy(field => field.Key, StringComparer.Ordinal);
+        foreach (var field in fields)
         {
             parts.Add(Of(["field", field.Key, .. field.Value]));
         }
         foreach (var file in form.Files)
         {
             using var content = file.OpenReadStream();
-            parts.Add(Of("file", file.Name, file.FileName, file.ContentType, await HashAsync(content, request).ConfigureAwait(false)));
+            var hash = await HashAsync(content, request).ConfigureAwait(false);
+            parts.Add(Of("file", file.Name, file.FileName, file.ContentType, hash));
         }
     }
 
     private static async Task<string> HashAsync(Stream content, HttpRequest request)
-        => Convert.ToHexString(await SHA256.HashDataAsync(content, request.HttpContext.RequestAborted).ConfigureAwait(false));
+    {
+        var hash = await SHA256.HashDataAsync(content, request.HttpContext.RequestAborted).ConfigureAwait(false);
+        return Convert.ToHexString(hash);
+    }
 }

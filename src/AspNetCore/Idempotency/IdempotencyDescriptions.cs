@@ -12,7 +12,7 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Adds the header and its errors to the descriptions from which OpenAPI documents are generated.</summary>
 internal sealed class IdempotencyDescriptions(IServiceProvider services) : IApiDescriptionProvider
 {
-    private static readonly int[] s_errors = [400, 409, 410, 422];
+    private static readonly int[] s_errorStatuses = [400, 409, 410, 422];
 
     private readonly EmptyModelMetadataProvider _models = new();
 
@@ -25,37 +25,66 @@ internal sealed class IdempotencyDescriptions(IServiceProvider services) : IApiD
     public void OnProvidersExecuted(ApiDescriptionProviderContext context)
     {
         var endpoints = services.GetRequiredService<EndpointDataSource>().Endpoints;
-        foreach (var api in context.Results.Where(api => !IdempotencyPolicy.IsSafe(api.HttpMethod ?? "")))
+        foreach (var api in context.Results)
         {
-            // The descriptor of a controller's action lacks the metadata that was added to MapControllers.
-            var action = endpoints.FirstOrDefault(endpoint => endpoint.Metadata.GetMetadata<ActionDescriptor>() == api.ActionDescriptor);
-            if (IdempotencyPolicy.OptionsOf(action?.Metadata ?? new(api.ActionDescriptor.EndpointMetadata)) is { } options)
+            if (IdempotencyPolicy.IsSafe(api.HttpMethod ?? ""))
             {
-                Describe(api, options);
+                continue;
+            }
+
+            // The descriptor of a controller's action lacks the metadata that was added to MapControllers.
+            var action = endpoints.FirstOrDefault(
+                endpoint => endpoint.Metadata.GetMetadata<ActionDescriptor>() == api.ActionDescriptor);
+            var metadata = action?.Metadata ?? new EndpointMetadataCollection(api.ActionDescriptor.EndpointMetadata);
+            if (IdempotencyPolicy.OptionsOf(metadata) is { } options)
+            {
+                DescribeHeader(api, options);
+                DescribeErrors(api);
             }
         }
     }
 
-    private void Describe(ApiDescription api, IdempotencyOptions options)
+    private static bool IsKeyHeader(ApiParameterDescription parameter)
     {
-        var header = api.ParameterDescriptions.FirstOrDefault(parameter => parameter.Source == BindingSource.Header
-            && IdempotentRequest.Header.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase));
+        return parameter.Source == BindingSource.Header
+            && IdempotentRequest.Header.Equals(parameter.Name, StringComparison.OrdinalIgnoreCase);
+    }
+
+    private void DescribeHeader(ApiDescription api, IdempotencyOptions options)
+    {
+        var header = api.ParameterDescriptions.FirstOrDefault(IsKeyHeader);
         if (header is null)
         {
-            header = new() { Name = IdempotentRequest.Header, Source = BindingSource.Header, Type = typeof(string) };
-            header.ModelMetadata = _models.GetMetadataForType(typeof(string));
+            header = new ApiParameterDescription
+            {
+                Name = IdempotentRequest.Header,
+                Source = BindingSource.Header,
+                Type = typeof(string),
+                ModelMetadata = _models.GetMetadataForType(typeof(string)),
+            };
             api.ParameterDescriptions.Add(header);
         }
-        header.IsRequired = !options.IsOptional;
 
-        if (api.SupportedResponseTypes.Count == 0)
+        header.IsRequired = !options.IsOptional;
+    }
+
+    private void DescribeErrors(ApiDescription api)
+    {
+        var responses = api.SupportedResponseTypes;
+        if (responses.Count == 0)
         {
             // Generators assume status 200 only if the list is empty.
-            api.SupportedResponseTypes.Add(new() { StatusCode = StatusCodes.Status200OK });
+            responses.Add(new ApiResponseType { StatusCode = StatusCodes.Status200OK });
         }
-        foreach (var status in s_errors.Except(api.SupportedResponseTypes.Select(response => response.StatusCode)).ToList())
+
+        foreach (var status in s_errorStatuses)
         {
-            api.SupportedResponseTypes.Add(new()
+            if (responses.Any(response => response.StatusCode == status))
+            {
+                continue;
+            }
+
+            responses.Add(new ApiResponseType
             {
                 StatusCode = status,
                 Type = typeof(ProblemDetails),

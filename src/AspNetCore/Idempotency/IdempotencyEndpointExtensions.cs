@@ -31,9 +31,11 @@ public static class IdempotencyEndpointExtensions
 
     internal static void ThrowIfRedisIsMissing(IServiceProvider services)
     {
-        if (services.GetService<IServiceProviderIsService>()?.IsService(typeof(IIdempotentRequest)) == false)
+        var registrations = services.GetService<IServiceProviderIsService>();
+        if (registrations is not null && !registrations.IsService(typeof(IIdempotentRequest)))
         {
-            throw new InvalidOperationException("RequireIdempotencyKey needs Redis. Call AddRedisCoordination on the host builder.");
+            throw new InvalidOperationException(
+                "RequireIdempotencyKey needs Redis. Call AddRedisCoordination on the host builder.");
         }
     }
 }

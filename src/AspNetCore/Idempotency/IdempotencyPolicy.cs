@@ -18,12 +18,21 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
 
     /// <summary>Returns the options for the requests of an endpoint; null if they need no key.</summary>
     public static IdempotencyOptions? OptionsOf(EndpointMetadataCollection metadata)
-        => metadata.GetMetadata<RequireIdempotencyKeyAttribute>()?.Options ?? metadata.GetMetadata<IdempotencyOptions>();
+    {
+        var attribute = metadata.GetMetadata<RequireIdempotencyKeyAttribute>();
+        return attribute?.Options ?? metadata.GetMetadata<IdempotencyOptions>();
+    }
 
-    public static bool IsSafe(string method) => HttpMethods.IsGet(method) || HttpMethods.IsHead(method) || HttpMethods.IsOptions(method);
+    public static bool IsSafe(string method)
+    {
+        return HttpMethods.IsGet(method) || HttpMethods.IsHead(method) || HttpMethods.IsOptions(method);
+    }
 
     public bool AppliesToEndpoints(IReadOnlyList<Endpoint> endpoints)
-        => ContainsDynamicEndpoints(endpoints) || endpoints.Any(endpoint => OptionsOf(endpoint.Metadata) is not null);
+    {
+        return ContainsDynamicEndpoints(endpoints)
+            || endpoints.Any(endpoint => OptionsOf(endpoint.Metadata) is not null);
+    }
 
     public Task ApplyAsync(HttpContext httpContext, CandidateSet candidates)
     {
@@ -51,12 +60,18 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
             return endpoint;
         }
         options.Validate();
+        if (endpoint is RouteEndpoint route)
+        {
+            return new RouteEndpoint(RunAsync, route.RoutePattern, route.Order, route.Metadata, route.DisplayName);
+        }
+
         // The endpoints of dynamic and fallback routes have no pattern.
-        return endpoint is RouteEndpoint route
-            ? new RouteEndpoint(RunAsync, route.RoutePattern, route.Order, route.Metadata, route.DisplayName)
-            : new Endpoint(RunAsync, endpoint.Metadata, endpoint.DisplayName);
+        return new Endpoint(RunAsync, endpoint.Metadata, endpoint.DisplayName);
 
         Task RunAsync(HttpContext context)
-            => context.RequestServices.GetRequiredService<IdempotentRequest>().RunAsync(context, next, options);
+        {
+            var request = context.RequestServices.GetRequiredService<IdempotentRequest>();
+            return request.RunAsync(context, next, options);
+        }
     }
 }

@@ -38,7 +38,8 @@ internal sealed class IdempotentRequest(
     public static void AddTo(RedisCoordinationBuilder redis)
     {
         redis.Configure(options => options.SerializerOptions.TypeInfoResolverChain.Add(IdempotencyJson.Default));
-        redis.Services.AddScoped<IdempotentRequest>()
+        redis.Services
+            .AddScoped<IdempotentRequest>()
             .AddScoped<IIdempotentRequest>(services => services.GetRequiredService<IdempotentRequest>())
             .AddSingleton<MatcherPolicy, IdempotencyPolicy>()
             .AddTransient<IApiDescriptionProvider, IdempotencyDescriptions>();
@@ -49,13 +50,16 @@ internal sealed class IdempotentRequest(
         CancellationToken cancellationToken = default)
     {
         TransactionFunction.Validate(transaction);
-        return new(await Attempt.CommitAsync(transaction, options, cancellationToken).ConfigureAwait(false));
+        var response = await Attempt.CommitAsync(transaction, options, cancellationToken).ConfigureAwait(false);
+        return new CommitResult<TResult>(response);
     }
 
     public Task<bool> OnceAsync(
         string name, Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
-        => Attempt.OnceAsync(name, transaction, options, cancellationToken);
+    {
+        return Attempt.OnceAsync(name, transaction, options, cancellationToken);
+    }
 
     public async Task ForgetAsync(string requestId, CancellationToken cancellationToken = default)
     {
@@ -70,24 +74,31 @@ internal sealed class IdempotentRequest(
 
     public async Task RunAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
     {
+        var result = await GetResponseAsync(context, endpoint, options).ConfigureAwait(false);
+        await result.ExecuteAsync(context).ConfigureAwait(false);
+    }
+
+    private static string NewId() => Guid.CreateVersion7().ToString("N");
+
+    private async Task<IResult> GetResponseAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
+    {
         var keys = context.Request.Headers[Header];
         if (keys.Count == 0 && options.IsOptional)
         {
             using var work = CreateWork(options);
             _attempt = new RequestAttempt(context, store, work, claim: null, options, logger);
-            var unsent = await _attempt.RunAsync(endpoint).ConfigureAwait(false);
-            await unsent.ExecuteAsync(context).ConfigureAwait(false);
-            return;
+            return await _attempt.RunAsync(endpoint).ConfigureAwait(false);
         }
+
         // The draft puts the key in quotes, but many clients do not. A comma may be a proxy's way to join two headers.
         var key = keys.ToString().Trim('"');
-        var result = key.Length is 0 or > MaxKeyLength || key.Contains(',', StringComparison.Ordinal)
-            ? IdempotencyProblems.InvalidKey
-            : await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
-        await result.ExecuteAsync(context).ConfigureAwait(false);
-    }
+        if (key.Length is 0 or > MaxKeyLength || key.Contains(',', StringComparison.Ordinal))
+        {
+            return IdempotencyProblems.InvalidKey;
+        }
 
-    private static string NewId() => Guid.CreateVersion7().ToString("N");
+        return await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
+    }
 
     private async Task<IResult> RunWithKeyAsync(HttpContext context, RequestDelegate endpoint, string key, IdempotencyOptions options)
     {
@@ -95,6 +106,7 @@ internal sealed class IdempotentRequest(
         {
             return IdempotencyProblems.InvalidForm("The antiforgery token is missing or invalid.");
         }
+
         context.Request.EnableBuffering();
         string fingerprint;
         try
@@ -105,68 +117,95 @@ internal sealed class IdempotentRequest(
         {
             return IdempotencyProblems.InvalidForm(e.Message);
         }
+
         var caller = await options.IdentifyAsync(context).ConfigureAwait(false);
         context.Request.Body.Position = 0;
-        var id = Fingerprint.Of(options.ApplicationName ?? host.ApplicationName, caller, key);
-        var own = new IdempotencyClaim(NewIdInPartitionOf(id), fingerprint);
-        if (!options.IsOneTransaction)
-        {
-            try
-            {
-                return await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
-            }
-            catch (Exception e) when (_attempt is null && e is (RedisServerException or TransactionRejectedException))
-            {
-                // A full Redis refuses the lock, but can still replay a response.
-                var known = await KeyClaim.FindAsync(store, id, context.RequestAborted).ConfigureAwait(false);
-                if (known is not null && await FindAnswerAsync(known).ConfigureAwait(false) is { } answer)
-                {
-                    return answer;
-                }
-                throw;
-            }
-        }
-        if (await KeyClaim.FindAsync(store, id, context.RequestAborted).ConfigureAwait(false) is { } earlier)
-        {
-            // A claim lacks a response only if its endpoint takes the lock, as an earlier version of this one may.
-            return await FindAnswerAsync(earlier).ConfigureAwait(false)
-                ?? await RunWithLockAsync(context, endpoint, id, own, options).ConfigureAwait(false);
-        }
-        _id = own.RequestId;
-        using var work = CreateWork(options);
-        var claim = new KeyClaim(store, Claims, id, lease: null, own, isFirstAttempt: true);
-        _attempt = new RequestAttempt(context, store, work, claim, options, logger)
-        {
-            AnswerDuplicateAsync = async first => await FindAnswerAsync(first).ConfigureAwait(false) ?? IdempotencyProblems.InUse,
-        };
-        return await _attempt.RunAsync(endpoint).ConfigureAwait(false);
 
-        async Task<IResult?> FindAnswerAsync(IdempotencyClaim first)
+        var claimId = Fingerprint.Of(options.ApplicationName ?? host.ApplicationName, caller, key);
+        var newClaim = new IdempotencyClaim(NewIdInPartitionOf(claimId), fingerprint);
+        var request = new KeyedRequest(context, endpoint, options, claimId, newClaim);
+        if (options.IsOneTransaction)
         {
-            if (first.Fingerprint != fingerprint)
+            return await RunAsOneTransactionAsync(request).ConfigureAwait(false);
+        }
+
+        try
+        {
+            return await RunWithLockAsync(request).ConfigureAwait(false);
+        }
+        catch (Exception e) when (_attempt is null && e is (RedisServerException or TransactionRejectedException))
+        {
+            // A Redis that is out of memory rejects the lock, but can still replay a response.
+            var earlier = await KeyClaim.FindAsync(store, claimId, context.RequestAborted).ConfigureAwait(false);
+            if (earlier is not null && await FindResponseAsync(request, earlier).ConfigureAwait(false) is { } response)
             {
-                return IdempotencyProblems.Reused;
+                return response;
             }
-            _id = first.RequestId;
-            using var firstWork = new RequestWork(marks, PartitionOf(_id), _id, options.RetentionPeriod) { MayExceedMemory = true };
-            var firstClaim = new KeyClaim(store, Claims, id, lease: null, first, isFirstAttempt: false);
-            var replay = new RequestAttempt(context, store, firstWork, firstClaim, options, logger);
-            return await replay.FindEarlierResponseAsync().ConfigureAwait(false);
+
+            throw;
         }
     }
 
-    private async Task<IResult> RunWithLockAsync(
-        HttpContext context, RequestDelegate endpoint, string id, IdempotencyClaim own, IdempotencyOptions options)
+    private async Task<IResult> RunAsOneTransactionAsync(KeyedRequest request)
     {
+        var context = request.Context;
+        var earlier = await KeyClaim.FindAsync(store, request.ClaimId, context.RequestAborted).ConfigureAwait(false);
+        if (earlier is not null)
+        {
+            // A claim lacks a response only if its endpoint takes the lock, as an earlier version of this one may.
+            var response = await FindResponseAsync(request, earlier).ConfigureAwait(false);
+            return response ?? await RunWithLockAsync(request).ConfigureAwait(false);
+        }
+
+        _id = request.NewClaim.RequestId;
+        using var work = CreateWork(request.Options);
+        var claim = new KeyClaim(store, Claims, request.ClaimId, lease: null, request.NewClaim, isFirstAttempt: true);
+        _attempt = new RequestAttempt(context, store, work, claim, request.Options, logger)
+        {
+            RespondToDuplicateAsync = RespondToDuplicateAsync,
+        };
+        return await _attempt.RunAsync(request.Endpoint).ConfigureAwait(false);
+
+        async Task<IResult> RespondToDuplicateAsync(IdempotencyClaim first)
+        {
+            return await FindResponseAsync(request, first).ConfigureAwait(false) ?? IdempotencyProblems.InUse;
+        }
+    }
+
+    /// <summary>Returns the response to a request whose key is already claimed; null if there is none yet.</summary>
+    private async Task<IResult?> FindResponseAsync(KeyedRequest request, IdempotencyClaim first)
+    {
+        if (first.Fingerprint != request.NewClaim.Fingerprint)
+        {
+            return IdempotencyProblems.Reused;
+        }
+
+        _id = first.RequestId;
+        using var work = new RequestWork(marks, PartitionOf(_id), _id, request.Options.RetentionPeriod)
+        {
+            MayExceedMemory = true,
+        };
+        var claim = new KeyClaim(store, Claims, request.ClaimId, lease: null, first, isFirstAttempt: false);
+        var replay = new RequestAttempt(request.Context, store, work, claim, request.Options, logger);
+        return await replay.FindEarlierResponseAsync().ConfigureAwait(false);
+    }
+
+    private async Task<IResult> RunWithLockAsync(KeyedRequest request)
+    {
+        var (context, endpoint, options, claimId, newClaim) = request;
         var aborted = context.RequestAborted;
-        var lease = await KeyClaim.TryLockAsync(leases, PartitionOf(id), id, options.WaitTimeout, aborted).ConfigureAwait(false);
+        var lease = await KeyClaim
+            .TryLockAsync(leases, PartitionOf(claimId), claimId, options.WaitTimeout, aborted)
+            .ConfigureAwait(false);
         if (lease is null)
         {
             return IdempotencyProblems.InUse;
         }
         await using var release = lease.ConfigureAwait(false);
-        var claim = await KeyClaim.TakeAsync(store, Claims, id, lease, own, options.RetentionPeriod, aborted).ConfigureAwait(false);
-        if (claim.Stored.Fingerprint != own.Fingerprint)
+        var claim = await KeyClaim
+            .TakeAsync(store, Claims, claimId, lease, newClaim, options.RetentionPeriod, aborted)
+            .ConfigureAwait(false);
+        if (claim.Stored.Fingerprint != newClaim.Fingerprint)
         {
             return IdempotencyProblems.Reused;
         }
@@ -204,22 +243,35 @@ internal sealed class IdempotentRequest(
         if (options.IsOneTransaction)
         {
             // A claim beside the records would not be found by a request with the same key and other records.
-            work.OtherPartitionRemedy = "With IsOneTransaction, the records must be in the partition of the idempotency key. Remove that "
-                + "option, or pass the records' partitions to PartitionIdempotencyKeys and use IIdempotentRequest.Id as the partition key.";
+            work.OtherPartitionRemedy =
+                "With IsOneTransaction, the records must be in the partition of the idempotency key. Remove that "
+                + "option, or pass the records' partitions to PartitionIdempotencyKeys and use IIdempotentRequest.Id "
+                + "as the partition key.";
         }
+
         return work;
     }
+
+    /// <summary>A request with a valid key, and the claim that it stores if it is the first with that key.</summary>
+    private sealed record KeyedRequest(
+        HttpContext Context,
+        RequestDelegate Endpoint,
+        IdempotencyOptions Options,
+        string ClaimId,
+        IdempotencyClaim NewClaim);
 }
 
 /// <summary>The named writes and the final commit of all requests with one key.</summary>
 internal sealed class RequestWork(IMarkStore store, string partition, string requestId, TimeSpan? lifetime)
     : UnitOfWork(store, new MarkKeys(partition, "request", requestId), lifetime)
 {
-    private const string RemedyForOneTransaction = "The endpoint has set IsOneTransaction, so only IIdempotentRequest.CommitAsync may "
-        + "write. Move the write into that transaction, or remove the option.";
+    private const string RemedyForOneTransaction =
+        "The endpoint has set IsOneTransaction, so only IIdempotentRequest.CommitAsync may write. "
+        + "Move the write into that transaction, or remove the option.";
 
-    private const string RemedyForOthers = "A request can be repeated, so each write must say whether it repeats. Use "
-        + "IIdempotentRequest.CommitAsync for the last write, IIdempotentRequest.OnceAsync(name, ...) for an earlier one, or set "
+    private const string RemedyForOthers =
+        "A request can be repeated, so each write must say whether it repeats. Use IIdempotentRequest.CommitAsync "
+        + "for the last write, IIdempotentRequest.OnceAsync(name, ...) for an earlier one, or set "
         + "IsRepeatable in the options if it may happen in each attempt.";
 
     public override string Remedy => AllowsRepeatableWrites ? RemedyForOthers : RemedyForOneTransaction;

@@ -18,26 +18,35 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         ILeaseProvider leases, string partition, string id, TimeSpan timeout, CancellationToken cancellationToken)
     {
         // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default after 10 s.
-        var options = new LeaseOptions { WaitTimeout = timeout, Ttl = TimeSpan.FromSeconds(8), OnlyFencedWrites = true };
+        var options = new LeaseOptions
+        {
+            WaitTimeout = timeout,
+            Ttl = TimeSpan.FromSeconds(8),
+            OnlyFencedWrites = true,
+        };
         return leases.TryAcquireAsync($"idempotency-lock:{partition}/{id}", options, cancellationToken);
     }
 
     /// <summary>Stores a claim, unless the key already has one.</summary>
     public static async Task<KeyClaim> TakeAsync(
-        IRedisStore store, RecordType type, string id, ILease lease, IdempotencyClaim own, TimeSpan period,
+        IRedisStore store, RecordType type, string id, ILease lease, IdempotencyClaim newClaim, TimeSpan period,
         CancellationToken cancellationToken)
     {
-        var stored = await store.TransactAsync(async tx =>
+        var options = new TransactionOptions { Leases = [lease] };
+        var stored = await store.TransactAsync(GetOrAddAsync, options, cancellationToken).ConfigureAwait(false);
+        return new KeyClaim(store, type, id, lease, stored, isFirstAttempt: stored == newClaim);
+
+        async Task<IdempotencyClaim> GetOrAddAsync(IRedisTransaction tx)
         {
             var earlier = await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false);
             if (earlier is null)
             {
-                tx.Set(id, own, period);
+                tx.Set(id, newClaim, period);
             }
+
             DeleteFence(tx, lease);
-            return earlier ?? own;
-        }, new() { Leases = [lease] }, cancellationToken).ConfigureAwait(false);
-        return new(store, type, id, lease, stored, stored == own);
+            return earlier ?? newClaim;
+        }
     }
 
     /// <summary>Returns the claim on a key, once it is durable; null if there is none. A new key costs only one read.</summary>
@@ -47,7 +56,10 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         {
             return null;
         }
-        return await store.TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), new() { EvenIfFull = true }, cancellationToken)
+
+        var options = new TransactionOptions { EvenIfFull = true };
+        return await store
+            .TransactAsync(tx => tx.GetAsync<IdempotencyClaim>(id), options, cancellationToken)
             .ConfigureAwait(false);
     }
 
@@ -58,11 +70,7 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         {
             return Task.CompletedTask;
         }
-        return store.WriteAsync(tx =>
-        {
-            tx.Set(id, stored, period);
-            DeleteFence(tx, lease!);
-        }, new() { Leases = [lease!] }, cancellationToken);
+        return WriteUnderLeaseAsync(tx => tx.Set(id, stored, period), cancellationToken);
     }
 
     /// <summary>Runs the function of the final commit. Without a lease, also stores the claim in that commit.</summary>
@@ -93,16 +101,36 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
 
     /// <summary>Frees the key, so that the client can correct its request.</summary>
     /// <returns>false if another attempt may have started.</returns>
-    public Task<bool> TryFreeAsync() => TryChangeAsync(tx => tx.Delete<IdempotencyClaim>(id));
+    public Task<bool> TryFreeAsync()
+    {
+        return TryChangeAsync(tx => tx.Delete<IdempotencyClaim>(id));
+    }
 
     /// <summary>Stores a refusal, and frees the key after a period.</summary>
     /// <returns>false if another attempt may have started.</returns>
     public Task<bool> TryRefuseAsync(StoredResponse refusal, TimeSpan period)
-        => TryChangeAsync(tx => tx.Set(id, stored with { Refusal = refusal }, period));
+    {
+        return TryChangeAsync(tx => tx.Set(id, stored with { Refusal = refusal }, period));
+    }
 
     // The last fencing token of a lock stays for a day. Commits check the holder instead, so each key would only waste this memory.
     private static void DeleteFence(IRedisTransaction tx, ILease lease)
-        => ((Transaction)tx).Write(LeaseKeys.Of(lease.Resource).Fence!, null, null);
+    {
+        var fence = LeaseKeys.Of(lease.Resource).Fence;
+        ((Transaction)tx).Write(fence!, null, null);
+    }
+
+    private Task WriteUnderLeaseAsync(Action<IRedisTransaction> change, CancellationToken cancellationToken)
+    {
+        var options = new TransactionOptions { Leases = [lease!] };
+        return store.WriteAsync(Write, options, cancellationToken);
+
+        void Write(IRedisTransaction tx)
+        {
+            change(tx);
+            DeleteFence(tx, lease!);
+        }
+    }
 
     private async Task ThrowIfTakenAsync(IRedisTransaction tx)
     {
@@ -121,28 +149,28 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         UnitOfWork.Suppress();
         if (lease is null)
         {
-            return await store.TransactAsync(async tx =>
-            {
-                var isFree = await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is null;
-                if (isFree)
-                {
-                    change(tx);
-                }
-                return isFree;
-            }).ConfigureAwait(false);
+            return await store.TransactAsync(ChangeIfFreeAsync).ConfigureAwait(false);
         }
+
         try
         {
-            await store.WriteAsync(tx =>
-            {
-                change(tx);
-                DeleteFence(tx, lease);
-            }, new() { Leases = [lease] }).ConfigureAwait(false);
+            await WriteUnderLeaseAsync(change, CancellationToken.None).ConfigureAwait(false);
             return true;
         }
         catch (LeaseLostException)
         {
             return false;
+        }
+
+        async Task<bool> ChangeIfFreeAsync(IRedisTransaction tx)
+        {
+            if (await tx.GetAsync<IdempotencyClaim>(id).ConfigureAwait(false) is not null)
+            {
+                return false;
+            }
+
+            change(tx);
+            return true;
         }
     }
 

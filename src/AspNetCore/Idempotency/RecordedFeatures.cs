@@ -59,8 +59,13 @@ internal sealed class RecordedFeatures : IHttpResponseFeature, IHttpRequestLifet
     {
         _features.Set(_response);
         _features.Set(_lifetime);
+        if (_response.HasStarted)
+        {
+            return;
+        }
+
         // After an exception, the callbacks apply to the error page.
-        foreach (var (callback, state) in _onStarting.Reverse().Where(_ => !_response.HasStarted))
+        foreach (var (callback, state) in _onStarting.Reverse())
         {
             _response.OnStarting(callback, state);
         }

@@ -19,14 +19,16 @@ internal sealed class RequestAttempt(
     // A client that gives up usually repeats its request, so the endpoint gets this time to finish.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(30);
 
-    private readonly Dictionary<string, StringValues> _inherited = context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
+    private readonly Dictionary<string, StringValues> _inheritedHeaders =
+        context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
+
     private volatile StoredResponse? _final;
     private volatile bool _mayHaveChanges;
     private volatile bool _isPassingThrough;
     private volatile bool _mustKeepId;
 
     /// <summary>Gets the function that returns the response if another request claims the key first.</summary>
-    public Func<IdempotencyClaim, Task<IResult>>? AnswerDuplicateAsync { get; init; }
+    public Func<IdempotencyClaim, Task<IResult>>? RespondToDuplicateAsync { get; init; }
 
     /// <summary>Keeps the key after an invalid request, because another system may know the request's id.</summary>
     public void KeepId() => _mustKeepId = !options.IsOneTransaction;
@@ -46,7 +48,9 @@ internal sealed class RequestAttempt(
         if (response?.Durability is { } durability)
         {
             // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the same servers.
-            await work.FinishAsync(_ => Task.FromResult(response.ToBytes()), new() { Durability = durability }, context.RequestAborted)
+            var transaction = new TransactionOptions { Durability = durability };
+            await work
+                .FinishAsync(_ => Task.FromResult(response.ToBytes()), transaction, context.RequestAborted)
                 .ConfigureAwait(false);
         }
         return response;
@@ -89,7 +93,9 @@ internal sealed class RequestAttempt(
         catch (Exception e) when (response.Status < 400 && e.IsRedisError())
         {
             // A refusal must be stored before it is sent. Otherwise, another attempt could still commit.
-            logger.LogWarning("Could not store a response, so a repeated request runs the endpoint again: {Reason}", e.Message);
+            logger.LogWarning(
+                "Could not store a response, so a repeated request runs the endpoint again: {Reason}",
+                e.Message);
             return response;
         }
     }
@@ -107,7 +113,9 @@ internal sealed class RequestAttempt(
 
     public Task<StoredResponse> CommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
-        => work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+    {
+        return work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+    }
 
     private async Task<StoredResponse> RenderAndCommitAsync<T>(
         Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
@@ -120,14 +128,18 @@ internal sealed class RequestAttempt(
             if (claim is null)
             {
                 UnitOfWork.Suppress();
-                return _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
+                _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
+                return _final;
             }
+
             var earlier = await StoreAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            return _final = earlier ?? response!;
+            _final = earlier ?? response!;
+            return _final;
         }
         catch (NoChangesException)
         {
-            return _final = await EndAsync(response!).ConfigureAwait(false);
+            _final = await EndAsync(response!).ConfigureAwait(false);
+            return _final;
         }
         finally
         {
@@ -138,13 +150,16 @@ internal sealed class RequestAttempt(
         async Task<StoredResponse> RenderAsync(IRedisTransaction tx)
         {
             var result = await function(tx).ConfigureAwait(false);
-            return await ResultRenderer.RenderAsync(result, context, _inherited, renderingEnded).ConfigureAwait(false);
+            return await ResultRenderer
+                .RenderAsync(result, context, _inheritedHeaders, renderingEnded)
+                .ConfigureAwait(false);
         }
 
         async Task<byte[]> RunAsync(IRedisTransaction tx)
         {
-            response = await RenderAsync(tx).ConfigureAwait(false) with { Durability = transaction?.Durability };
-            if (!((Transaction)tx).HasChanges && !IsKeptInFull(response.Status))
+            var rendered = await RenderAsync(tx).ConfigureAwait(false);
+            response = rendered with { Durability = transaction?.Durability };
+            if (!((Transaction)tx).HasChanges && !HasFullRetention(response.Status))
             {
                 throw new NoChangesException();
             }
@@ -153,41 +168,58 @@ internal sealed class RequestAttempt(
         }
     }
 
-    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
-
     private static bool IsTransient(int status) => status is 408 or 429 or >= 500;
 
-    private bool IsBrief(int status) => status >= 400 && options.ErrorRetentionPeriod is not null;
+    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
 
-    private bool IsKeptInFull(int status) => !FreesKey(status) && !IsTransient(status) && !IsBrief(status);
+    /// <summary>Returns whether a response with this status is stored for the whole retention period.</summary>
+    private bool HasFullRetention(int status)
+    {
+        if (FreesKey(status) || IsTransient(status))
+        {
+            return false;
+        }
+
+        return status < 400 || options.ErrorRetentionPeriod is null;
+    }
 
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
     {
         var clientLeft = context.RequestAborted;
         var timeout = context.Features.Get<IHttpRequestTimeoutFeature>()?.RequestTimeoutToken ?? default;
         using var aborted = CancellationTokenSource.CreateLinkedTokenSource(timeout);
-        using var recorder = new ResponseRecorder(context, async () =>
-        {
-            await EndWithoutResponseAsync().ConfigureAwait(false);
-            _isPassingThrough = true;
-            clientLeft.ThrowIfCancellationRequested();
-        });
-        using var registration = clientLeft.Register(() => aborted.CancelAfter(_isPassingThrough ? TimeSpan.Zero : s_gracePeriod));
+        using var recorder = new ResponseRecorder(context, StartPassingThroughAsync);
+        using var registration = clientLeft.Register(AbortEndpoint);
         context.RequestAborted = aborted.Token;
         try
         {
-            var body = await recorder.RecordAsync(_ => work.Writes.RunAsync(() => endpoint(context))).ConfigureAwait(false);
+            var body = await recorder.RecordAsync(RunEndpointAsync).ConfigureAwait(false);
             if (!_isPassingThrough)
             {
                 // After a cancellation, the body may be incomplete.
                 aborted.Token.ThrowIfCancellationRequested();
                 StoredResponse.ThrowIfInvalid(context.Response, body);
             }
-            return StoredResponse.Of(context.Response, _inherited, body);
+            return StoredResponse.Of(context.Response, _inheritedHeaders, body);
         }
         finally
         {
             context.RequestAborted = clientLeft;
+        }
+
+        Task RunEndpointAsync(HttpContext _) => work.Writes.RunAsync(() => endpoint(context));
+
+        void AbortEndpoint()
+        {
+            var delay = _isPassingThrough ? TimeSpan.Zero : s_gracePeriod;
+            aborted.CancelAfter(delay);
+        }
+
+        async Task StartPassingThroughAsync()
+        {
+            await EndWithoutResponseAsync().ConfigureAwait(false);
+            _isPassingThrough = true;
+            clientLeft.ThrowIfCancellationRequested();
         }
     }
 
@@ -205,17 +237,24 @@ internal sealed class RequestAttempt(
             }
             _final = ending;
         }
-        throw new InvalidOperationException("The request has already ended with a final commit, so it cannot send another response.");
+        throw new InvalidOperationException(
+            "The request has already ended with a final commit, so it cannot send another response.");
     }
 
     /// <summary>Ends the request without changes. Returns the response of another attempt if that one has ended it first.</summary>
     private async Task<StoredResponse> EndAsync(StoredResponse response)
     {
-        if (claim is null || IsTransient(response.Status) || await TryEndWithoutChangesAsync(response).ConfigureAwait(false))
+        if (claim is null || IsTransient(response.Status))
         {
             return response;
         }
-        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes()), null, default).ConfigureAwait(false);
+
+        if (await TryEndWithoutChangesAsync(response).ConfigureAwait(false))
+        {
+            return response;
+        }
+
+        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes())).ConfigureAwait(false);
         return earlier ?? response;
     }
 
@@ -224,7 +263,8 @@ internal sealed class RequestAttempt(
     private async Task<StoredResponse?> EndAfterExceptionAsync()
     {
         // Middleware may answer the exception with 400. The client must then be able to send a corrected request with the same key.
-        var hasEnded = await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
+        var badRequest = new StoredResponse(StatusCodes.Status400BadRequest, Headers: [], Body: []);
+        var hasEnded = await TryEndWithoutChangesAsync(badRequest).ConfigureAwait(false);
         if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
         {
             return null;
@@ -232,7 +272,7 @@ internal sealed class RequestAttempt(
         try
         {
             // Without a lock, the endpoint may have failed only because it saw the changes of a duplicate.
-            return await StoreAsync(_ => throw new NoChangesException(), null, default).ConfigureAwait(false);
+            return await StoreAsync(_ => throw new NoChangesException()).ConfigureAwait(false);
         }
         catch (NoChangesException)
         {
@@ -242,26 +282,43 @@ internal sealed class RequestAttempt(
 
     /// <summary>Makes the final commit. Returns null after success, or the response to send if another request was first.</summary>
     private async Task<StoredResponse?> StoreAsync(
-        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TransactionOptions? transaction = null,
+        CancellationToken cancellationToken = default)
     {
         try
         {
             var isApplied = await work.FinishAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            return isApplied ? null : await GetCommitAsync().ConfigureAwait(false);
+            if (isApplied)
+            {
+                return null;
+            }
+
+            return await FindCommitAsync().ConfigureAwait(false) ?? StoredResponse.Gone;
         }
         catch (KeyClaim.KeyTakenException e)
         {
-            var answer = await AnswerDuplicateAsync!(e.Claim).ConfigureAwait(false);
-            return answer as StoredResponse ?? await ResultRenderer.RenderAsync(answer, context, _inherited, default).ConfigureAwait(false);
+            var result = await RespondToDuplicateAsync!(e.Claim).ConfigureAwait(false);
+            if (result is StoredResponse stored)
+            {
+                return stored;
+            }
+
+            return await ResultRenderer
+                .RenderAsync(result, context, _inheritedHeaders, CancellationToken.None)
+                .ConfigureAwait(false);
         }
 
-        Task<byte[]> RunAsync(IRedisTransaction tx) => claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
+        Task<byte[]> RunAsync(IRedisTransaction tx)
+        {
+            return claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
+        }
     }
 
     /// <summary>Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.</summary>
     private async Task<bool> TryEndWithoutChangesAsync(StoredResponse response)
     {
-        if (claim is null || _mayHaveChanges || IsKeptInFull(response.Status))
+        if (claim is null || _mayHaveChanges || HasFullRetention(response.Status))
         {
             return false;
         }
@@ -276,12 +333,15 @@ internal sealed class RequestAttempt(
         return hasEnded;
     }
 
-    private async Task<StoredResponse> GetCommitAsync() => await FindCommitAsync().ConfigureAwait(false) ?? StoredResponse.Gone;
-
     private async Task<StoredResponse?> FindCommitAsync()
     {
         var stored = await work.FindCommitAsync(default).ConfigureAwait(false);
-        return stored is null ? null : Replay(StoredResponse.FromBytes(stored));
+        if (stored is null)
+        {
+            return null;
+        }
+
+        return Replay(StoredResponse.FromBytes(stored));
     }
 
     private StoredResponse Replay(StoredResponse response)

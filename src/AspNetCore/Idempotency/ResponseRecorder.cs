@@ -40,7 +40,8 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
             await features.StartAsync().ConfigureAwait(false);
             if (features.IsAborted && !_isPassingThrough)
             {
-                throw new InvalidOperationException("The response was aborted, so it may be incomplete and is not stored.");
+                throw new InvalidOperationException(
+                    "The response was aborted, so it may be incomplete and is not stored.");
             }
             return _buffer.ToArray();
         }
@@ -57,7 +58,9 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
     }
 
     public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken)
-        => WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
+    {
+        return WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
+    }
 
     public override async Task FlushAsync(CancellationToken cancellationToken)
     {
@@ -66,9 +69,15 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
     }
 
     // Kestrel also blocks a thread if an application allows synchronous writes.
-    public override void Write(byte[] buffer, int offset, int count) => WriteAsync(buffer, offset, count, default).GetAwaiter().GetResult();
+    public override void Write(byte[] buffer, int offset, int count)
+    {
+        WriteAsync(buffer, offset, count, CancellationToken.None).GetAwaiter().GetResult();
+    }
 
-    public override void Flush() => FlushAsync(default).GetAwaiter().GetResult();
+    public override void Flush()
+    {
+        FlushAsync(CancellationToken.None).GetAwaiter().GetResult();
+    }
 
     public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 
@@ -83,7 +92,8 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
             return _original.Stream;
         }
         await _features!.StartAsync().ConfigureAwait(false);
-        var isEventStream = context.Response.ContentType?.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase) == true;
+        var contentType = context.Response.ContentType ?? "";
+        var isEventStream = contentType.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase);
         if (!_isUnbuffered && !isEventStream && _buffer.Length + count <= MaxBytes)
         {
             return _buffer;

@@ -18,22 +18,37 @@ internal static class ResultRenderer
     public static async Task<StoredResponse> RenderAsync(
         object? result, HttpContext context, Dictionary<string, StringValues> inherited, CancellationToken cancellationToken)
     {
-        var features = new FeatureCollection(context.Features);
-        features.Set<IHttpResponseFeature>(new HttpResponseFeature
-        {
-            StatusCode = context.Response.StatusCode,
-            Headers = new HeaderDictionary(context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase)),
-        });
-        features.Set<IResponseCookiesFeature>(new ResponseCookiesFeature(features));
-        features.Set<IHttpRequestLifetimeFeature>(new HttpRequestLifetimeFeature { RequestAborted = cancellationToken });
-        var copy = new DefaultHttpContext(features) { RequestServices = context.RequestServices };
-
-        using var recorder = new ResponseRecorder(copy, () => throw new InvalidOperationException(
-            "The response of a final commit must be stored, so it cannot be a stream of events or larger than 1 MB. Nothing was "
-            + "committed. Return a link to the content instead."));
+        var copy = CopyContext(context, cancellationToken);
+        using var recorder = new ResponseRecorder(copy, RejectUnstorableResponseAsync);
         var body = await recorder.RecordAsync(_ => ExecuteAsync(result, copy)).ConfigureAwait(false);
+
         StoredResponse.ThrowIfInvalid(copy.Response, body);
         return StoredResponse.Of(copy.Response, inherited, body);
+    }
+
+    /// <summary>Returns a context with the same request and a separate response.</summary>
+    private static DefaultHttpContext CopyContext(HttpContext context, CancellationToken cancellationToken)
+    {
+        var headers = context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
+        var response = new HttpResponseFeature
+        {
+            StatusCode = context.Response.StatusCode,
+            Headers = new HeaderDictionary(headers),
+        };
+        var lifetime = new HttpRequestLifetimeFeature { RequestAborted = cancellationToken };
+
+        var features = new FeatureCollection(context.Features);
+        features.Set<IHttpResponseFeature>(response);
+        features.Set<IResponseCookiesFeature>(new ResponseCookiesFeature(features));
+        features.Set<IHttpRequestLifetimeFeature>(lifetime);
+        return new DefaultHttpContext(features) { RequestServices = context.RequestServices };
+    }
+
+    private static Task RejectUnstorableResponseAsync()
+    {
+        throw new InvalidOperationException(
+            "The response of a final commit must be stored, so it cannot be a stream of events or larger than 1 MB. "
+            + "Nothing was committed. Return a link to the content instead.");
     }
 
     private static Task ExecuteAsync(object? result, HttpContext context)
@@ -45,37 +60,64 @@ internal static class ResultRenderer
         var action = context.GetEndpoint()?.Metadata.GetMetadata<ActionDescriptor>();
         if (action is not null || result is IActionResult)
         {
-            return ExecuteActionAsync(result, new ActionContext(context, context.GetRouteData(), action ?? new()));
+            var actionContext = new ActionContext(context, context.GetRouteData(), action ?? new ActionDescriptor());
+            return ExecuteActionAsync(result, actionContext);
         }
-        if (result is null)
+
+        var response = result switch
         {
-            return Results.Text("null", "application/json; charset=utf-8").ExecuteAsync(context);
-        }
-        return result is string text ? Results.Text(text).ExecuteAsync(context) : Results.Json(result).ExecuteAsync(context);
+            null => Results.Text("null", "application/json; charset=utf-8"),
+            string text => Results.Text(text),
+            _ => Results.Json(result),
+        };
+        return response.ExecuteAsync(context);
     }
 
     private static Task ExecuteActionAsync(object? value, ActionContext context)
     {
         var result = value switch
         {
-            IActionResult own => own,
+            IActionResult actionResult => actionResult,
             IConvertToActionResult convertible => convertible.Convert(),
             _ => new ObjectResult(value),
         };
+
         // [ApiController] adds problem details to a result such as Conflict().
-        var services = context.HttpContext.RequestServices;
-        if (result is IClientErrorActionResult { StatusCode: >= 400 } error
-            && context.ActionDescriptor.EndpointMetadata.OfType<IApiBehaviorMetadata>().Any()
-            && !services.GetRequiredService<IOptions<ApiBehaviorOptions>>().Value.SuppressMapClientErrors)
+        if (result is IClientErrorActionResult { StatusCode: >= 400 } error && MapsClientErrors(context))
         {
-            result = services.GetRequiredService<IClientErrorFactory>().GetClientError(context, error) ?? result;
+            var factory = context.HttpContext.RequestServices.GetRequiredService<IClientErrorFactory>();
+            result = factory.GetClientError(context, error) ?? result;
         }
-        var produces = context.ActionDescriptor.EndpointMetadata.OfType<ProducesAttribute>().LastOrDefault()
-            ?? context.ActionDescriptor.FilterDescriptors.Select(filter => filter.Filter).OfType<ProducesAttribute>().LastOrDefault();
+
         if (result is ObjectResult content)
         {
-            produces?.SetContentTypes(content.ContentTypes);
+            FindProducesAttribute(context.ActionDescriptor)?.SetContentTypes(content.ContentTypes);
         }
+
         return result.ExecuteResultAsync(context);
+    }
+
+    private static bool MapsClientErrors(ActionContext context)
+    {
+        if (!context.ActionDescriptor.EndpointMetadata.OfType<IApiBehaviorMetadata>().Any())
+        {
+            return false;
+        }
+
+        var options = context.HttpContext.RequestServices.GetRequiredService<IOptions<ApiBehaviorOptions>>();
+        return !options.Value.SuppressMapClientErrors;
+    }
+
+    private static ProducesAttribute? FindProducesAttribute(ActionDescriptor action)
+    {
+        if (action.EndpointMetadata.OfType<ProducesAttribute>().LastOrDefault() is { } attribute)
+        {
+            return attribute;
+        }
+
+        return action.FilterDescriptors
+            .Select(descriptor => descriptor.Filter)
+            .OfType<ProducesAttribute>()
+            .LastOrDefault();
     }
 }

@@ -13,6 +13,8 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="Body">The body; null if the response has been erased, or could not be stored.</param>
 internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> Headers, byte[]? Body) : IResult
 {
+    private const string HeaderNameSymbols = "!#$%&'*+-.^_`|~";
+
     public static StoredResponse Gone { get; } = new(StatusCodes.Status410Gone, [], null);
 
     /// <summary>Gets the durability requested by the final commit; null for the default.</summary>
@@ -22,6 +24,7 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
     [JsonIgnore]
     public StringValues Cookies { get; init; }
 
+    /// <summary>Captures a response, without the headers that middleware sets for every request.</summary>
     /// <param name="response">The response that has the status and the headers.</param>
     /// <param name="inherited">The headers that middleware has set, and sets again for a repeated request.</param>
     /// <param name="body">The body.</param>
@@ -31,7 +34,10 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
             .Where(header => inherited.GetValueOrDefault(header.Key) != header.Value)
             .Where(header => !header.Key.Equals(HeaderNames.SetCookie, StringComparison.OrdinalIgnoreCase))
             .ToDictionary(header => header.Key, header => header.Value.ToArray());
-        return new(response.StatusCode, headers, body) { Cookies = response.Headers.SetCookie };
+        return new StoredResponse(response.StatusCode, headers, body)
+        {
+            Cookies = response.Headers.SetCookie,
+        };
     }
 
     /// <summary>Refuses a response that the server could not send, because each repetition would fail too.</summary>
@@ -39,25 +45,38 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
     {
         foreach (var (name, values) in response.Headers)
         {
-            var isNameValid = name.Length > 0
-                && name.All(c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c, StringComparison.Ordinal));
-            if (!isNameValid || values.ToString().Any(c => c is not ('\t' or (>= ' ' and <= '~'))))
+            var isNameValid = name.Length > 0 && name.All(IsValidInHeaderName);
+            if (!isNameValid || !values.ToString().All(IsValidInHeaderValue))
             {
-                throw new InvalidOperationException($"The response cannot be sent, because its header '{name}' has an invalid character. "
+                throw new InvalidOperationException(
+                    $"The response cannot be sent, because its header '{name}' has an invalid character. "
                     + "Use only printable ASCII, for example with Uri.EscapeDataString.");
             }
         }
-        var expected = response.StatusCode is 204 or 205 or 304 ? 0 : response.ContentLength ?? body.Length;
-        if (body.Length != expected)
+
+        var expectedLength = response.ContentLength ?? body.Length;
+        if (response.StatusCode is 204 or 205 or 304)
         {
-            throw new InvalidOperationException($"The response cannot be sent, because its body has {body.Length} bytes, but its status or "
-                + $"its Content-Length requires {expected}.");
+            expectedLength = 0;
+        }
+
+        if (body.Length != expectedLength)
+        {
+            throw new InvalidOperationException(
+                $"The response cannot be sent, because its body has {body.Length} bytes, "
+                + $"but its status or its Content-Length requires {expectedLength}.");
         }
     }
 
-    public static StoredResponse FromBytes(byte[] bytes) => JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
+    public static StoredResponse FromBytes(byte[] bytes)
+    {
+        return JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
+    }
 
-    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
+    public byte[] ToBytes()
+    {
+        return JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
+    }
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
@@ -73,9 +92,22 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
             response.Headers[name] = new StringValues(values);
         }
         response.Headers.SetCookie = response.Headers.SetCookie.Union(Cookies).ToArray();
+
         // Middleware can add problem details to an empty response only if nothing has been written.
-        return Body.Length == 0 ? Task.CompletedTask : response.Body.WriteAsync(Body, 0, Body.Length);
+        if (Body.Length == 0)
+        {
+            return Task.CompletedTask;
+        }
+
+        return response.Body.WriteAsync(Body, 0, Body.Length);
     }
+
+    private static bool IsValidInHeaderName(char c)
+    {
+        return char.IsAsciiLetterOrDigit(c) || HeaderNameSymbols.Contains(c, StringComparison.Ordinal);
+    }
+
+    private static bool IsValidInHeaderValue(char c) => c is '\t' or (>= ' ' and <= '~');
 }
 
 /// <summary>The first request with an idempotency key.</summary>

@@ -10,59 +10,85 @@ internal sealed class FieldMask(ISet<string> names)
 {
     public const string Hidden = "[hidden]";
 
-    // Stands for a secret while an error is scrubbed. The text of Hidden would not do, because the next secret could match a part of it.
-    private const string Mark = "\uFFFF";
+    // Replaces a secret while an error is redacted. Hidden itself is unsuitable, because the next secret could match a part of it.
+    private const string Placeholder = "\uFFFF";
 
     // Replacing shorter values would garble error messages.
     private const int MinSecretLength = 3;
 
     // The page shows the result as text, so it needs no escaping for HTML.
-    private static readonly JsonSerializerOptions s_readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+    private static readonly JsonSerializerOptions s_unescapedJson = new()
+    {
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
 
     /// <summary>Returns whether an event contains a text, or has a field with a value if the search is <c>name=value</c>.</summary>
     /// <remarks>Hidden values never match. Otherwise, a viewer could guess them character by character.</remarks>
     public bool Matches(StoredEvent stored, string? search)
-        => string.IsNullOrEmpty(search) || (Contains(stored, search) && Contains(Apply(stored), search));
+    {
+        if (string.IsNullOrEmpty(search))
+        {
+            return true;
+        }
 
+        return Contains(stored, search) && Contains(Apply(stored), search);
+    }
+
+    /// <summary>Returns a copy of an event without the hidden values.</summary>
     public StoredEvent Apply(StoredEvent stored)
     {
         var secrets = new Secrets();
-        var fields = stored.Fields.ToDictionary(field => field.Key, field => Apply(field.Key, field.Value, secrets));
-        return stored with { Fields = fields, Error = Scrub(stored.Error), StackTrace = Scrub(stored.StackTrace) };
+        var fields = new Dictionary<string, string>();
+        foreach (var (name, value) in stored.Fields)
+        {
+            fields.Add(name, RedactField(name, value, secrets));
+        }
 
         // Exceptions often quote the value that has caused them.
-        string? Scrub(string? text)
+        return stored with
         {
-            if (text is null)
-            {
-                return null;
-            }
-            if (stored.IsPartial && names.Count > 0)
-            {
-                return "Open this large event to see its error.";
-            }
-            if (secrets.AreInBrokenJson)
-            {
-                return "This text is hidden, because it may quote a hidden field. That field is not valid JSON.";
-            }
-            return secrets.Where(secret => secret.Length >= MinSecretLength).OrderByDescending(secret => secret.Length)
-                .Aggregate(text, (rest, secret) => rest.Replace(secret, Mark, StringComparison.OrdinalIgnoreCase))
-                .Replace(Mark, Hidden, StringComparison.Ordinal);
-        }
+            Fields = fields,
+            Error = RedactError(stored.Error, stored.IsPartial, secrets),
+            StackTrace = RedactError(stored.StackTrace, stored.IsPartial, secrets),
+        };
     }
 
     /// <summary>Returns whether an operator may replace or remove a field with this value.</summary>
     public bool MayEdit(string name, string value)
-        => !StreamFields.IsFixed(name) && !names.Contains(name) && Apply(name, value, []) == value;
+    {
+        if (StreamFields.IsFixed(name) || names.Contains(name))
+        {
+            return false;
+        }
+
+        return RedactField(name, value, new Secrets()) == value;
+    }
 
     private static bool Contains(StoredEvent stored, string search)
     {
-        var (name, value) = search.Split('=', 2) is [var left, var right] ? (left, right) : (null, null);
-        return Has(stored.Id) || Has(stored.EntryId) || Has(stored.Error) || Has(stored.TraceId) || stored.Fields.Any(field
-            => Has(field.Value) || (field.Value == value && field.Key.Equals(name, StringComparison.OrdinalIgnoreCase)));
+        string?[] texts = [stored.Id, stored.EntryId, stored.Error, stored.TraceId, .. stored.Fields.Values];
+        if (texts.Any(text => ContainsVisibleText(text, search)))
+        {
+            return true;
+        }
 
-        bool Has(string? text)
-            => text?.Split(Hidden).Any(part => part.Contains(search, StringComparison.OrdinalIgnoreCase)) == true;
+        if (search.Split('=', 2) is not [var name, var value])
+        {
+            return false;
+        }
+
+        return stored.Fields.Any(
+            field => field.Value == value && field.Key.Equals(name, StringComparison.OrdinalIgnoreCase));
+    }
+
+    private static bool ContainsVisibleText(string? text, string search)
+    {
+        if (text is null)
+        {
+            return false;
+        }
+
+        return text.Split(Hidden).Any(part => part.Contains(search, StringComparison.OrdinalIgnoreCase));
     }
 
     private static IEnumerable<string> TextsOf(JsonNode? node) => node switch
@@ -72,16 +98,51 @@ internal sealed class FieldMask(ISet<string> names)
         _ => [node?.ToString() ?? ""],
     };
 
-    private string Apply(string name, string value, Secrets secrets)
+    private string? RedactError(string? text, bool isPartial, Secrets secrets)
     {
-        var (isHidden, known) = (names.Contains(name), secrets.Count);
+        if (text is null)
+        {
+            return null;
+        }
+
+        if (isPartial && names.Count > 0)
+        {
+            return "Open this large event to see its error.";
+        }
+
+        if (secrets.AreInBrokenJson)
+        {
+            return "This text is hidden, because it may quote a hidden field. That field is not valid JSON.";
+        }
+
+        var longestFirst = secrets
+            .Where(secret => secret.Length >= MinSecretLength)
+            .OrderByDescending(secret => secret.Length);
+        foreach (var secret in longestFirst)
+        {
+            text = text.Replace(secret, Placeholder, StringComparison.OrdinalIgnoreCase);
+        }
+
+        return text.Replace(Placeholder, Hidden, StringComparison.Ordinal);
+    }
+
+    /// <summary>Returns the value of a field as the page shows it, and collects the hidden parts.</summary>
+    private string RedactField(string name, string value, Secrets secrets)
+    {
+        var isHidden = names.Contains(name);
         try
         {
-            if (names.Count > 0 && value.AsSpan().TrimStart() is ['{' or '[', ..] && JsonNode.Parse(value) is { } json)
+            var mayBeJson = value.AsSpan().TrimStart() is ['{' or '[', ..];
+            if (names.Count > 0 && mayBeJson && JsonNode.Parse(value) is { } json)
             {
-                secrets.AddRange(isHidden ? TextsOf(json) : []);
-                Hide(json, secrets);
-                return isHidden ? Hidden : secrets.Count == known ? value : json.ToJsonString(s_readable);
+                if (isHidden)
+                {
+                    secrets.AddRange(TextsOf(json));
+                    return Hidden;
+                }
+
+                var hasChanged = RedactJson(json, secrets);
+                return hasChanged ? json.ToJsonString(s_unescapedJson) : value;
             }
         }
         catch (Exception e) when (e is JsonException or ArgumentException or InvalidOperationException)
@@ -90,28 +151,46 @@ internal sealed class FieldMask(ISet<string> names)
             isHidden |= names.Any(hidden => value.Contains(hidden, StringComparison.OrdinalIgnoreCase));
             secrets.AreInBrokenJson |= isHidden;
         }
-        secrets.AddRange(isHidden ? [value] : []);
-        return isHidden ? Hidden : value;
+
+        if (!isHidden)
+        {
+            return value;
+        }
+
+        secrets.Add(value);
+        return Hidden;
     }
 
-    private void Hide(JsonNode? node, List<string> secrets)
+    /// <summary>Replaces the hidden properties at any depth. Returns true if there were any.</summary>
+    private bool RedactJson(JsonNode? node, Secrets secrets)
     {
-        foreach (var (name, child) in (node as JsonObject)?.ToList() ?? [])
+        var hasChanged = false;
+        if (node is JsonArray items)
         {
-            if (names.Contains(name))
+            foreach (var item in items)
             {
-                secrets.AddRange([.. TextsOf(child), ""]);
-                node![name] = Hidden;
-            }
-            else
-            {
-                Hide(child, secrets);
+                hasChanged |= RedactJson(item, secrets);
             }
         }
-        foreach (var item in node as JsonArray ?? [])
+
+        if (node is JsonObject properties)
         {
-            Hide(item, secrets);
+            foreach (var (name, child) in properties.ToList())
+            {
+                if (names.Contains(name))
+                {
+                    secrets.AddRange(TextsOf(child));
+                    properties[name] = Hidden;
+                    hasChanged = true;
+                }
+                else
+                {
+                    hasChanged |= RedactJson(child, secrets);
+                }
+            }
         }
+
+        return hasChanged;
     }
 
     /// <summary>The hidden values of one event.</summary>

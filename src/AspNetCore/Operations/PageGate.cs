@@ -15,151 +15,266 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
 {
     // With Trusted Types, the browser refuses to turn any text into markup, even if the page has a bug.
     private const string ContentSecurityPolicy =
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; "
-        + "frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+        + "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+
+    private const string CrossSiteError = "Pages from other sites may not make changes here.";
 
     // The page does not use the JSON options of the application. It rejects unknown properties, because a misspelt search would select
     // all dead letters.
     private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
     {
-        UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow, AllowDuplicateProperties = false,
-        RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true,
+        UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
+        AllowDuplicateProperties = false,
+        RespectNullableAnnotations = true,
+        RespectRequiredConstructorParameters = true,
     };
 
     private static readonly Dictionary<string, string> s_contentTypes = new()
     {
-        [".html"] = "text/html; charset=utf-8", [".css"] = "text/css; charset=utf-8", [".js"] = "text/javascript; charset=utf-8",
+        [".html"] = "text/html; charset=utf-8",
+        [".css"] = "text/css; charset=utf-8",
+        [".js"] = "text/javascript; charset=utf-8",
         [".svg"] = "image/svg+xml",
     };
 
     private readonly ILogger _audit = loggers.CreateLogger("AspireRedis.Audit");
 
     public static string? NameOf(ClaimsPrincipal user)
-        => user.Identity?.Name ?? user.FindFirstValue(ClaimTypes.NameIdentifier) ?? user.FindFirstValue("sub");
+    {
+        return user.Identity?.Name
+            ?? user.FindFirstValue(ClaimTypes.NameIdentifier)
+            ?? user.FindFirstValue("sub");
+    }
 
     /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
-    public static bool IsOfRedis(Exception e) => e.IsRedisError() || e is PartitionException;
+    public static bool IsRedisProblem(Exception e) => e.IsRedisError() || e is PartitionException;
 
-    public Task<bool> MayActAsync(HttpContext context) => MeetsAsync(context, options.ActionPolicy);
+    public Task<bool> MayActAsync(HttpContext context) => IsAuthorizedAsync(context, options.ActionPolicy);
 
-    public Task ServeFileAsync(HttpContext context) => RespondAsync(context, async () =>
+    public Task ServeFileAsync(HttpContext context)
     {
-        if (!options.AsksForToken)
+        return RespondAsync(context, async () =>
         {
-            await DemandViewAsync(context).ConfigureAwait(false);
-        }
-        var (file, path) = (context.Request.RouteValues["file"] as string, (context.Request.PathBase + context.Request.Path).ToString());
-        // All URLs are relative, so that the page also works behind a proxy that removes a prefix.
-        return file is null && path.Length > 0 && path[^1] != '/' ? Results.Redirect($".{path[path.LastIndexOf('/')..]}/")
-            : typeof(PageGate).Assembly.GetManifestResourceStream($"OperatorPage/{file ??= "index.html"}") is { } content
-            ? Results.Stream(content, s_contentTypes[Path.GetExtension(file)]) : throw PageProblem.NotFound("The page has no such file.");
-    });
+            if (!options.AsksForToken)
+            {
+                await EnsureMayViewAsync(context).ConfigureAwait(false);
+            }
 
-    public Task QueryAsync(HttpContext context, Func<HttpContext, Task<object>> readAsync) => RespondAsync(context, async () =>
+            return FindFile(context.Request);
+        });
+    }
+
+    public Task QueryAsync(HttpContext context, Func<HttpContext, Task<object>> readAsync)
     {
-        await DemandViewAsync(context).ConfigureAwait(false);
-        return Results.Json(await readAsync(context).ConfigureAwait(false), s_json);
-    });
+        return RespondAsync(context, async () =>
+        {
+            await EnsureMayViewAsync(context).ConfigureAwait(false);
+            var result = await readAsync(context).ConfigureAwait(false);
+            return Results.Json(result, s_json);
+        });
+    }
 
     public Task ActAsync<T>(HttpContext context, Func<string, T, CancellationToken, Task<object>> changeAsync)
-        where T : class => RespondAsync(context, async () =>
+        where T : class
     {
-        var (action, request, outcome) = ((string)context.Request.RouteValues["action"]!, default(T), "unknown");
+        return RespondAsync(context, () => RunActionAsync(context, changeAsync));
+    }
+
+    private static IResult FindFile(HttpRequest request)
+    {
+        var file = request.RouteValues["file"] as string;
+        var path = (request.PathBase + request.Path).ToString();
+        if (file is null && path.Length > 0 && !path.EndsWith('/'))
+        {
+            // All URLs are relative, so that the page also works behind a proxy that removes a prefix.
+            var lastSegment = path[path.LastIndexOf('/')..];
+            return Results.Redirect($".{lastSegment}/");
+        }
+
+        file ??= "index.html";
+        var content = typeof(PageGate).Assembly.GetManifestResourceStream($"OperatorPage/{file}");
+        if (content is null)
+        {
+            throw PageProblem.NotFound("The page has no such file.");
+        }
+
+        return Results.Stream(content, s_contentTypes[Path.GetExtension(file)]);
+    }
+
+    private static async Task RespondAsync(HttpContext context, Func<Task<IResult>> getResultAsync)
+    {
+        var headers = context.Response.Headers;
+        headers.ContentSecurityPolicy = ContentSecurityPolicy;
+        headers.XContentTypeOptions = "nosniff";
+        headers.CacheControl = "no-store";
+
+        IResult result;
         try
         {
-            await DemandActionAsync(context).ConfigureAwait(false);
-            request = await JsonSerializer.DeserializeAsync<T>(context.Request.Body, s_json, context.RequestAborted).ConfigureAwait(false)
-                ?? throw new ArgumentException("The request body must be a JSON object.");
+            result = await getResultAsync().ConfigureAwait(false);
+        }
+        catch (Exception e) when (IsClientError(e) || IsRedisProblem(e))
+        {
+            result = Results.Problem(e.Message, statusCode: StatusOf(e));
+        }
+
+        await result.ExecuteAsync(context).ConfigureAwait(false);
+    }
+
+    private static bool IsClientError(Exception e) => e is PageProblem or ArgumentException or JsonException;
+
+    private static int StatusOf(Exception e) => e switch
+    {
+        PageProblem problem => problem.Status,
+        ArgumentException or JsonException => StatusCodes.Status400BadRequest,
+        _ => StatusCodes.Status503ServiceUnavailable,
+    };
+
+    /// <summary>Returns whether a request comes from this machine and is addressed to it.</summary>
+    private static bool IsLocal(HttpContext context)
+    {
+        var remoteAddress = context.Connection.RemoteIpAddress;
+        if (remoteAddress is not null && !IPAddress.IsLoopback(remoteAddress))
+        {
+            return false;
+        }
+
+        // Without this check, any site could reach the page by resolving its own name to this machine.
+        var host = context.Request.Host.Host;
+        if (host == "localhost" || host.EndsWith(".localhost", StringComparison.Ordinal))
+        {
+            return true;
+        }
+
+        return IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address);
+    }
+
+    private static void EnsureSameOrigin(HttpRequest request)
+    {
+        // Browsers send one of these headers with every POST request. Other clients send neither.
+        var site = request.Headers["Sec-Fetch-Site"];
+        var origin = request.Headers.Origin;
+        if (site.Count > 0 && site != "same-origin")
+        {
+            throw PageProblem.Forbidden(CrossSiteError);
+        }
+
+        if (site.Count > 0 || origin.Count == 0)
+        {
+            return;
+        }
+
+        // Compares only the host, because a proxy may have terminated TLS.
+        if (!Uri.TryCreate(origin, UriKind.Absolute, out var originUri) || originUri.Authority != request.Host.Value)
+        {
+            throw PageProblem.Forbidden(
+                $"{CrossSiteError} The Origin header is '{origin}', but the Host header is '{request.Host}'. "
+                + "Behind a proxy, pass on the Host header with its port, or apply X-Forwarded-Host.");
+        }
+    }
+
+    private async Task<IResult> RunActionAsync<T>(HttpContext context, Func<string, T, CancellationToken, Task<object>> changeAsync)
+        where T : class
+    {
+        var action = (string)context.Request.RouteValues["action"]!;
+        var outcome = "unknown";
+        T? request = null;
+        try
+        {
+            await EnsureMayActAsync(context).ConfigureAwait(false);
+            request = await JsonSerializer
+                .DeserializeAsync<T>(context.Request.Body, s_json, context.RequestAborted)
+                .ConfigureAwait(false);
+            if (request is null)
+            {
+                throw new ArgumentException("The request body must be a JSON object.");
+            }
+
             var result = await changeAsync(action, request, context.RequestAborted).ConfigureAwait(false);
             outcome = JsonSerializer.Serialize(result, s_json);
             return Results.Json(result, s_json);
         }
-        catch (Exception e) when (e is PageProblem or ArgumentException or JsonException)
+        catch (Exception e) when (IsClientError(e))
         {
-            outcome = $"refused with status {(e as PageProblem)?.Status ?? StatusCodes.Status400BadRequest}";
+            outcome = $"refused with status {StatusOf(e)}";
             throw;
         }
         finally
         {
-            // JSON escapes line breaks, so a name cannot forge a log entry. New values of fields may be secrets.
-            object? logged = request is DeadLetterRequest { Changes: { } changes } edit
-                ? edit with { Changes = changes.ToDictionary(change => change.Key, string? (_) => FieldMask.Hidden) } : request;
-            _audit.LogInformation("{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",
-                NameOf(context.User)?.ReplaceLineEndings(" ") ?? "A user without a name", context.Connection.RemoteIpAddress,
-                context.Request.Path.ToUriComponent(), JsonSerializer.Serialize(logged, s_json), outcome);
+            LogAction(context, request, outcome);
         }
-    });
-
-    private static async Task RespondAsync(HttpContext context, Func<Task<IResult>> answerAsync)
-    {
-        var headers = context.Response.Headers;
-        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (ContentSecurityPolicy, "nosniff", "no-store");
-        IResult result;
-        try
-        {
-            result = await answerAsync().ConfigureAwait(false);
-        }
-        catch (Exception e) when (e is PageProblem or ArgumentException or JsonException || IsOfRedis(e))
-        {
-            result = Results.Problem(e.Message, statusCode: (e as PageProblem)?.Status
-                ?? (e is ArgumentException or JsonException ? StatusCodes.Status400BadRequest : StatusCodes.Status503ServiceUnavailable));
-        }
-        await result.ExecuteAsync(context).ConfigureAwait(false);
     }
 
-    /// <summary>Checks the host name too. Otherwise, any site could reach the page by resolving its own name to this machine.</summary>
-    private static bool IsLocal(HttpContext context)
-        => IPAddress.IsLoopback(context.Connection.RemoteIpAddress ?? IPAddress.Loopback) && context.Request.Host.Host is var host
-            && (host == "localhost" || host.EndsWith(".localhost", StringComparison.Ordinal)
-                || (IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address)));
-
-    /// <summary>Browsers send one of these headers with every POST request. Other clients send neither.</summary>
-    private static void DemandSameOrigin(HttpRequest request)
+    private void LogAction(HttpContext context, object? request, string outcome)
     {
-        const string Refusal = "Pages from other sites may not make changes here.";
-        if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
+        // New values of fields may be secrets.
+        if (request is DeadLetterRequest { Changes: { } changes } edit)
         {
-            if (site != "same-origin")
-            {
-                throw new PageProblem(StatusCodes.Status403Forbidden, Refusal);
-            }
-            return;
+            var redacted = changes.ToDictionary(change => change.Key, string? (_) => FieldMask.Hidden);
+            request = edit with { Changes = redacted };
         }
-        // Compares only the host, because a proxy may have terminated TLS.
-        var origin = request.Headers.Origin;
-        if (origin.Count > 0 && !(Uri.TryCreate(origin, UriKind.Absolute, out var from) && from.Authority == request.Host.Value))
-        {
-            throw new PageProblem(StatusCodes.Status403Forbidden, $"{Refusal} The Origin header is '{origin}', but the Host header is "
-                + $"'{request.Host}'. Behind a proxy, pass on the Host header with its port, or apply X-Forwarded-Host.");
-        }
+
+        // No value contains a line break, so a name cannot forge a log entry.
+        var user = NameOf(context.User)?.ReplaceLineEndings(" ") ?? "A user without a name";
+        _audit.LogInformation(
+            "{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",
+            user,
+            context.Connection.RemoteIpAddress,
+            context.Request.Path.ToUriComponent(),
+            JsonSerializer.Serialize(request, s_json),
+            outcome);
     }
 
     /// <summary>Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.</summary>
-    private async Task<bool> MeetsAsync(HttpContext context, string? policy)
-        => options.ViewPolicy is null ? IsLocal(context) : policy is not null && (await context.RequestServices
-            .GetRequiredService<IAuthorizationService>().AuthorizeAsync(context.User, context, policy).ConfigureAwait(false)).Succeeded;
-
-    private async Task DemandViewAsync(HttpContext context)
+    private async Task<bool> IsAuthorizedAsync(HttpContext context, string? policy)
     {
-        if (!await MeetsAsync(context, options.ViewPolicy).ConfigureAwait(false))
+        if (options.ViewPolicy is null)
         {
-            throw new PageProblem(StatusCodes.Status403Forbidden, options.ViewPolicy is not null ? "You may not view this page."
-                : "Without an authorization policy, this page is available only at localhost.");
+            return IsLocal(context);
         }
+
+        if (policy is null)
+        {
+            return false;
+        }
+
+        var authorization = context.RequestServices.GetRequiredService<IAuthorizationService>();
+        var result = await authorization.AuthorizeAsync(context.User, context, policy).ConfigureAwait(false);
+        return result.Succeeded;
     }
 
-    private async Task DemandActionAsync(HttpContext context)
+    private async Task EnsureMayViewAsync(HttpContext context)
     {
-        await DemandViewAsync(context).ConfigureAwait(false);
+        if (await IsAuthorizedAsync(context, options.ViewPolicy).ConfigureAwait(false))
+        {
+            return;
+        }
+
+        if (options.ViewPolicy is null)
+        {
+            throw PageProblem.Forbidden("Without an authorization policy, this page is available only at localhost.");
+        }
+
+        throw PageProblem.Forbidden("You may not view this page.");
+    }
+
+    private async Task EnsureMayActAsync(HttpContext context)
+    {
+        await EnsureMayViewAsync(context).ConfigureAwait(false);
         if (!await MayActAsync(context).ConfigureAwait(false))
         {
-            throw new PageProblem(StatusCodes.Status403Forbidden, "You may view this page, but not make changes.");
+            throw PageProblem.Forbidden("You may view this page, but not make changes.");
         }
-        DemandSameOrigin(context.Request);
+
+        EnsureSameOrigin(context.Request);
+
         // A form on another site cannot send this content type.
         if (!context.Request.HasJsonContentType())
         {
-            throw new PageProblem(StatusCodes.Status415UnsupportedMediaType, "Send the request body as application/json.");
+            throw new PageProblem(
+                StatusCodes.Status415UnsupportedMediaType,
+                "Send the request body as application/json.");
         }
     }
 }

@@ -37,27 +37,59 @@ public static class RateLimitPolicyExtensions
         ArgumentNullException.ThrowIfNull(builder);
         var section = builder.Configuration.GetSection("RateLimits");
         var isEnabled = section.GetValue("Enabled", true);
-        builder.Services.AddRateLimiter(options
-            => options.OnRejected = (context, _) => new ValueTask(context.Lease.RateLimitProblem().ExecuteAsync(context.HttpContext)));
-        foreach (var policy in section.GetChildren().Where(child => child.GetChildren().Any()))
+
+        builder.Services.AddRateLimiter(options => options.OnRejected = WriteRejectionAsync);
+        foreach (var policy in section.GetChildren())
         {
-            var limit = new TokenBucketLimit { Policy = policy.Key, TokenLimit = 0, TokensPerPeriod = 0 };
-            policy.Bind(limit);
-            builder.Services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
+            if (policy.GetChildren().Any())
             {
-                Check(limit, policy.Path, limiters);
-                options.AddPolicy(policy.Key, context
-                    => isEnabled ? limiters.Partition(limit, CallerOf(context)) : RateLimitPartition.GetNoLimiter(""));
-            });
+                AddPolicy(builder.Services, policy, isEnabled);
+            }
         }
-        builder.Services.PostConfigure<RateLimiterOptions>(options
-            => options.GlobalLimiter = options.GlobalLimiter is { } global ? new AsyncOnlyLimiter(global) : null);
+
+        builder.Services.PostConfigure<RateLimiterOptions>(options =>
+        {
+            if (options.GlobalLimiter is not null)
+            {
+                options.GlobalLimiter = new AsyncOnlyLimiter(options.GlobalLimiter);
+            }
+        });
         builder.Services.AddTransient<IStartupFilter, PolicyCheck>();
         return builder;
     }
 
+    private static ValueTask WriteRejectionAsync(OnRejectedContext context, CancellationToken cancellationToken)
+    {
+        var problem = context.Lease.RateLimitProblem();
+        return new ValueTask(problem.ExecuteAsync(context.HttpContext));
+    }
+
+    private static void AddPolicy(IServiceCollection services, IConfigurationSection section, bool isEnabled)
+    {
+        var limit = new TokenBucketLimit
+        {
+            Policy = section.Key,
+            TokenLimit = 0,
+            TokensPerPeriod = 0,
+        };
+        section.Bind(limit);
+
+        services.AddOptions<RateLimiterOptions>().Configure<IRateLimiters>((options, limiters) =>
+        {
+            Validate(limit, section.Path, limiters);
+            if (isEnabled)
+            {
+                options.AddPolicy(section.Key, context => limiters.Partition(limit, CallerOf(context)));
+            }
+            else
+            {
+                options.AddPolicy(section.Key, _ => RateLimitPartition.GetNoLimiter(""));
+            }
+        });
+    }
+
     /// <exception cref="InvalidOperationException">A setting is missing or out of range.</exception>
-    private static void Check(TokenBucketLimit limit, string section, IRateLimiters limiters)
+    private static void Validate(TokenBucketLimit limit, string section, IRateLimiters limiters)
     {
         try
         {
@@ -65,7 +97,9 @@ public static class RateLimitPolicyExtensions
         }
         catch (ArgumentException e)
         {
-            throw new InvalidOperationException($"The configuration section '{section}' is not a valid rate limit: {e.Message}", e);
+            throw new InvalidOperationException(
+                $"The configuration section '{section}' is not a valid rate limit: {e.Message}",
+                e);
         }
     }
 
@@ -76,10 +110,15 @@ public static class RateLimitPolicyExtensions
             return $"user {user}";
         }
         var address = context.Connection.RemoteIpAddress;
+        if (address is not { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false })
+        {
+            return $"{address?.MapToIPv4()}";
+        }
+
         // Internet providers assign a whole /64 network to each customer, who could otherwise use many addresses to avoid the limit.
-        return address is { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false }
-            ? $"{new IPAddress([.. address.GetAddressBytes().AsSpan(0, 8), .. new byte[8]])}/64"
-            : $"{address?.MapToIPv4()}";
+        var network = address.GetAddressBytes();
+        network.AsSpan(8).Clear();
+        return $"{new IPAddress(network)}/64";
     }
 
     /// <summary>
@@ -88,19 +127,31 @@ public static class RateLimitPolicyExtensions
     /// </summary>
     private sealed class PolicyCheck(IOptions<RateLimiterOptions> options) : IStartupFilter
     {
-        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => app =>
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next)
         {
-            // The endpoints do not exist before this call.
-            next(app);
-            foreach (var endpoint in app.ApplicationServices.GetService<EndpointDataSource>()?.Endpoints ?? [])
+            return app =>
             {
-                if (endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName is { } policy && !Exists(policy))
+                // The endpoints do not exist before this call.
+                next(app);
+
+                var endpoints = app.ApplicationServices.GetService<EndpointDataSource>()?.Endpoints ?? [];
+                foreach (var endpoint in endpoints)
                 {
-                    throw new InvalidOperationException($"The endpoint '{endpoint.DisplayName}' requires the rate limit '{policy}', but "
-                        + $"the configuration has no section 'RateLimits:{policy}'.");
+                    ThrowIfPolicyIsMissing(endpoint);
                 }
+            };
+        }
+
+        private void ThrowIfPolicyIsMissing(Endpoint endpoint)
+        {
+            var policy = endpoint.Metadata.GetMetadata<EnableRateLimitingAttribute>()?.PolicyName;
+            if (policy is not null && !Exists(policy))
+            {
+                throw new InvalidOperationException(
+                    $"The endpoint '{endpoint.DisplayName}' requires the rate limit '{policy}', "
+                    + $"but the configuration has no section 'RateLimits:{policy}'.");
             }
-        };
+        }
 
         private bool Exists(string policy)
         {

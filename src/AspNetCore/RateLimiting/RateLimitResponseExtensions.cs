@@ -17,7 +17,8 @@ public static class RateLimitResponseExtensions
     public const string QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded";
 
     /// <summary>The problem details <c>type</c> for a request that is rejected because Redis is unavailable (status 503).</summary>
-    public const string TemporaryReducedCapacity = "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
+    public const string TemporaryReducedCapacity =
+        "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
 
     /// <summary>
     /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy are replaced.
@@ -37,23 +38,30 @@ public static class RateLimitResponseExtensions
         {
             return;
         }
-        var (policy, limit, remaining) = ($"\"{status!.Policy}\"", status.Limit, status.Remaining);
+
+        var policy = $"\"{status!.Policy}\"";
         if (status.Window is not { } window)
         {
-            Append("RateLimit-Policy", $"{policy};q={limit};qu=\"concurrent-requests\"");
-            Append("RateLimit", $"{policy};r={remaining}");
+            SetPolicyValue("RateLimit-Policy", $"{policy};q={status.Limit};qu=\"concurrent-requests\"");
+            SetPolicyValue("RateLimit", $"{policy};r={status.Remaining}");
             return;
         }
-        Append("RateLimit-Policy", $"{policy};q={limit};w={Seconds(window)}");
-        var effective = RetryAfter(lease) ?? Seconds(TimeSpan.FromSeconds(
-            Math.Max(status.Reset?.TotalSeconds ?? 0, window.TotalSeconds * remaining / limit)));
-        Append("RateLimit", $"{policy};r={remaining};t={effective}");
 
-        void Append(string field, FormattableString value) => response.Headers[field] = new StringValues(
-        [
-            .. response.Headers[field].Where(other => other?.StartsWith($"{policy};", StringComparison.Ordinal) != true),
-            value.ToString(CultureInfo.InvariantCulture),
-        ]);
+        var secondsUntilReset = status.Reset?.TotalSeconds ?? 0;
+        var secondsAtEvenRate = window.TotalSeconds * status.Remaining / status.Limit;
+        var period = TimeSpan.FromSeconds(Math.Max(secondsUntilReset, secondsAtEvenRate));
+        var seconds = RetryAfter(lease) ?? Seconds(period);
+        SetPolicyValue("RateLimit-Policy", $"{policy};q={status.Limit};w={Seconds(window)}");
+        SetPolicyValue("RateLimit", $"{policy};r={status.Remaining};t={seconds}");
+
+        void SetPolicyValue(string header, FormattableString value)
+        {
+            var values = response.Headers[header]
+                .Where(other => other?.StartsWith($"{policy};", StringComparison.Ordinal) != true)
+                .Append(value.ToString(CultureInfo.InvariantCulture))
+                .ToArray();
+            response.Headers[header] = new StringValues(values);
+        }
     }
 
     /// <summary>
@@ -66,14 +74,12 @@ public static class RateLimitResponseExtensions
     {
         ArgumentNullException.ThrowIfNull(lease);
         lease.TryGetMetadata(RateLimitMetadata.Status, out var status);
-        var extensions = status is null ? null : new Dictionary<string, object?> { ["violated-policies"] = new[] { status.Policy } };
-        var problem = status?.Source == RateLimitSource.Unavailable
-            ? TypedResults.Problem("The rate limit cannot be checked at the moment. Try again later.",
-                statusCode: StatusCodes.Status503ServiceUnavailable, type: TemporaryReducedCapacity,
-                title: "Request cannot be satisfied due to temporary server capacity constraints", extensions: extensions)
-            : TypedResults.Problem("Too many requests. Try again after the time in the Retry-After header.",
-                statusCode: StatusCodes.Status429TooManyRequests, type: QuotaExceeded,
-                title: "Request cannot be satisfied as assigned quota has been exceeded", extensions: extensions);
+        var problem = status?.Source == RateLimitSource.Unavailable ? UnavailableProblem() : QuotaProblem();
+        if (status is not null)
+        {
+            problem.ProblemDetails.Extensions["violated-policies"] = new[] { status.Policy };
+        }
+
         return new Rejection(problem, RetryAfter(lease));
     }
 
@@ -89,8 +95,28 @@ public static class RateLimitResponseExtensions
         return new AsyncOnlyLimiter(limiter, static (context, lease) => context.Response.AddRateLimit(lease));
     }
 
+    private static ProblemHttpResult UnavailableProblem()
+    {
+        return TypedResults.Problem(
+            detail: "The rate limit cannot be checked at the moment. Try again later.",
+            statusCode: StatusCodes.Status503ServiceUnavailable,
+            title: "Request cannot be satisfied due to temporary server capacity constraints",
+            type: TemporaryReducedCapacity);
+    }
+
+    private static ProblemHttpResult QuotaProblem()
+    {
+        return TypedResults.Problem(
+            detail: "Too many requests. Try again after the time in the Retry-After header.",
+            statusCode: StatusCodes.Status429TooManyRequests,
+            title: "Request cannot be satisfied as assigned quota has been exceeded",
+            type: QuotaExceeded);
+    }
+
     private static long? RetryAfter(RateLimitLease lease)
-        => lease.TryGetMetadata(MetadataName.RetryAfter, out var after) ? Seconds(after) : null;
+    {
+        return lease.TryGetMetadata(MetadataName.RetryAfter, out var delay) ? Seconds(delay) : null;
+    }
 
     /// <summary>Returns the time in seconds, rounded up and at least 1, so that clients never retry too early.</summary>
     private static long Seconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));

@@ -3,7 +3,8 @@ using OpenTelemetry;
 using OpenTelemetry.Trace;
 
 var builder = WebApplication.CreateBuilder(args);
-builder.AddRedisCoordination().AddHandler<HoldExpired, FreeSeat>("expiry");
+builder.AddRedisCoordination()
+    .AddHandler<HoldExpired, FreeSeat>("expiry");
 
 // Sends traces, metrics and logs to the Aspire dashboard.
 builder.Services.AddOpenTelemetry()
@@ -21,17 +22,18 @@ if (app.Environment.IsDevelopment())
 }
 
 // Exactly one buyer gets a seat, however many instances run. The record and the timer are committed together.
-app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) => store.TransactAsync(async tx =>
-{
-    if (await tx.GetAsync<Seat>(id) is not null)
+app.MapPost("/seats/{id}/hold", (string id, string buyer, IRedisStore store) =>
+    store.TransactAsync(async tx =>
     {
-        return Results.Conflict();
-    }
+        if (await tx.GetAsync<Seat>(id) is not null)
+        {
+            return Results.Conflict();
+        }
 
-    tx.Set(id, new Seat(buyer));
-    tx.Schedule(new HoldExpired(id), TimeSpan.FromMinutes(5), key: id);
-    return Results.Ok();
-}));
+        tx.Set(id, new Seat(buyer));
+        tx.Schedule(new HoldExpired(id), TimeSpan.FromMinutes(5), key: id);
+        return Results.Ok();
+    }));
 
 app.Run();
 
@@ -39,7 +41,7 @@ internal sealed record Seat(string Holder);
 
 internal sealed record HoldExpired(string Id);
 
-// The handler is one transaction, which also marks the event as handled. It takes effect once, even if the process is killed.
+// The handler is one transaction, which also marks the event as handled. It takes effect once, even after a crash.
 internal sealed class FreeSeat : ITransactionalHandler<HoldExpired>
 {
     public Task HandleAsync(HoldExpired message, IRedisTransaction tx, EventContext context)
