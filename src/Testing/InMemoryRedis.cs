@@ -65,25 +65,27 @@ public sealed class InMemoryRedis
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var (busy, startJob, changed) = State.Read(() =>
+            var (busy, startJob, changed) = State.Read(() => InspectWork(triedJobs));
+            if (startJob is not null)
             {
-                var work = State.Busy.ToList();
-                var start = work.Count > 0 ? null
-                    : State.Hosts.Select(host => host.FindDueJob(triedJobs)).FirstOrDefault(found => found is not null);
-                return (work, start, State.Changed);
-            });
-            startJob?.Invoke();
-            if (busy.Count == 0 && startJob is null)
+                startJob();
+                continue;
+            }
+
+            if (busy.Count == 0)
             {
                 return;
             }
-            if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested && busy.Count > 0)
+
+            if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
             {
-                throw new TimeoutException($"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. If it "
-                    + "is a handler that calls Task.Delay with a fake clock, use a TestClock. Otherwise, advance that clock first.");
+                throw new TimeoutException(
+                    $"This work is still running after {IdleTimeout}: {string.Join("; ", busy.Distinct())}. "
+                    + "If it is a handler that calls Task.Delay with a fake clock, use a TestClock. "
+                    + "Otherwise, advance that clock first.");
             }
-            await (startJob is null ? changed.WaitAsync(timeout.Token) : Task.CompletedTask)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            await changed.WaitAsync(timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -97,13 +99,18 @@ public sealed class InMemoryRedis
     public async Task AdvanceAsync(TimeSpan period, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(period, TimeSpan.Zero);
-        var clock = Clock as FakeTimeProvider ?? throw new InvalidOperationException(
-            $"A {Clock.GetType().Name} cannot be advanced. Register a TestClock as the application's TimeProvider.");
+        if (Clock is not FakeTimeProvider clock)
+        {
+            throw new InvalidOperationException(
+                $"A {Clock.GetType().Name} cannot be advanced. "
+                + "Register a TestClock as the application's TimeProvider.");
+        }
+
         var end = clock.GetUtcNow() + period;
         await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
-        while (clock.GetUtcNow() is var now && now < end)
+        for (var now = clock.GetUtcNow(); now < end; now = clock.GetUtcNow())
         {
-            var next = State.Read(() => State.Deadlines.Concat(State.Hosts.SelectMany(host => host.Deadlines)).Append(end).Min());
+            var next = State.Read(() => NextDeadline(end));
             clock.Advance(next > now ? next - now : TimeSpan.Zero);
             await WaitUntilIdleAsync(cancellationToken).ConfigureAwait(false);
         }
@@ -111,29 +118,51 @@ public sealed class InMemoryRedis
 
     /// <summary>Returns the events of a type that have been published so far, oldest first. Timers count when they have fired.</summary>
     public IReadOnlyList<T> Published<T>()
-        where T : class => State.Read(() => EventsOf<T>().Select(found => found.Event).ToList());
+        where T : class
+    {
+        return State.Read(() => EventsOf<T>().Select(found => found.Event).ToList());
+    }
 
     /// <summary>Returns the dead letters of all streams.</summary>
     public IReadOnlyList<DeadLetter> DeadLetters()
-        => State.Read(() => State.Streams.SelectMany(stream => stream.DeadLetters).Select(dead => dead.Letter).ToList());
+    {
+        return State.Read(() => State.Streams
+            .SelectMany(stream => stream.DeadLetters)
+            .Select(dead => dead.Letter)
+            .ToList());
+    }
 
     /// <summary>Delivers published events to all groups again, with their original ids. This simulates duplicates that come late.</summary>
     /// <param name="predicate">Selects the events; null for all events of the type.</param>
     /// <returns>The number of selected events.</returns>
     public int Redeliver<T>(Func<T, bool>? predicate = null)
-        where T : class => State.Change(() =>
+        where T : class
+    {
+        return State.Change(() =>
         {
-            var events = EventsOf<T>().Where(found => predicate?.Invoke(found.Event) ?? true).ToList();
-            events.ForEach(found => found.Stream.Deliver(found.Entry));
-            return events.Count;
+            var count = 0;
+            foreach (var (stream, entry, message) in EventsOf<T>())
+            {
+                if (predicate is null || predicate(message))
+                {
+                    stream.Deliver(entry);
+                    count++;
+                }
+            }
+
+            return count;
         });
+    }
 
     /// <summary>
     /// Loses the reply to the next commit that writes a record, or publishes or schedules an event, of a type. The commit takes effect, but
     /// its caller gets a <see cref="RedisOutcomeUnknownException"/>.
     /// </summary>
     public void LoseNextReply<T>()
-        where T : class => State.Change(() => State.RepliesToLose.Add(typeof(T)));
+        where T : class
+    {
+        State.Change(() => State.RepliesToLose.Add(typeof(T)));
+    }
 
     /// <summary>Takes leases from their holders, as if they had expired during a pause. The next waiters get them.</summary>
     /// <param name="prefix">The name of a lease, or its beginning. Leader services use <c>leader:</c>, and jobs use <c>job:</c>.</param>
@@ -144,17 +173,52 @@ public sealed class InMemoryRedis
         State.Change(() => State.Leases.Lose(prefix));
     }
 
+    /// <summary>Returns the running work or, if there is none, an action that starts a due job.</summary>
+    private (List<string> Busy, Action? StartJob, Task Changed) InspectWork(HashSet<string> triedJobs)
+    {
+        var busy = State.Busy.ToList();
+        if (busy.Count > 0)
+        {
+            return (busy, null, State.Changed);
+        }
+
+        var startJob = State.Hosts
+            .Select(host => host.FindDueJob(triedJobs))
+            .FirstOrDefault(action => action is not null);
+        return (busy, startJob, State.Changed);
+    }
+
+    private DateTimeOffset NextDeadline(DateTimeOffset latest)
+    {
+        var jobDeadlines = State.Hosts.SelectMany(host => host.Deadlines);
+        return State.Deadlines
+            .Concat(jobDeadlines)
+            .Append(latest)
+            .Min();
+    }
+
     private IEnumerable<(StoredStream Stream, StoredEntry Entry, T Event)> EventsOf<T>()
     {
-        if (State.Publishers.Select(events => events.Find(typeof(T))).OfType<EventType>().MaxBy(type => type.Version) is { } type)
+        var type = State.Publishers
+            .Select(events => events.Find(typeof(T)))
+            .OfType<EventType>()
+            .MaxBy(candidate => candidate.Version);
+        if (type is null)
         {
-            var stream = State.StreamOf(type.Stream.Name);
-            foreach (var entry in stream.Entries.Where(entry => entry.EventName == type.Name && entry.OnlyFor is null))
+            yield break;
+        }
+
+        var stream = State.StreamOf(type.Stream.Name);
+        foreach (var entry in stream.Entries)
+        {
+            if (entry.EventName != type.Name || entry.OnlyFor is not null)
             {
-                if (type.Decode(entry.Fields) is T decoded)
-                {
-                    yield return (stream, entry, decoded);
-                }
+                continue;
+            }
+
+            if (type.Decode(entry.Fields) is T decoded)
+            {
+                yield return (stream, entry, decoded);
             }
         }
     }

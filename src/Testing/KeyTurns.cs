@@ -33,7 +33,8 @@ internal sealed class KeyTurns(MemoryState state)
         var queues = group.Open.GroupBy(open => open.Entry.FairnessKey).ToList();
         while (FreeConsumerOf(group) is { } consumer)
         {
-            var next = queues.OrderBy(queue => _lastTurns.GetValueOrDefault(queue.Key))
+            var next = queues
+                .OrderBy(queue => _lastTurns.GetValueOrDefault(queue.Key))
                 .Select(queue => NextOf(queue, consumer))
                 .FirstOrDefault(open => open is not null);
             if (next is null)
@@ -49,7 +50,8 @@ internal sealed class KeyTurns(MemoryState state)
     private static MemoryConsumer? FreeConsumerOf(StoredGroup group)
     {
         var running = group.Consumers.Sum(consumer => consumer.Running.Count);
-        return group.Consumers.Where(consumer => consumer.IsReading && consumer.IsFair && consumer.HasRoom(running))
+        return group.Consumers
+            .Where(consumer => consumer.IsReading && consumer.IsFair && consumer.HasRoom(running))
             .MinBy(consumer => consumer.Running.Count);
     }
 

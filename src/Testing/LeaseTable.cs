@@ -10,13 +10,19 @@ internal sealed class LeaseTable(MemoryState state)
     private readonly HashSet<MemoryLease> _undisposed = [];
     private readonly Dictionary<string, long> _lastTokens = [];
 
-    public IEnumerable<DateTimeOffset> Deadlines => _active.Select(lease => lease.Deadline).OfType<DateTimeOffset>();
+    public IEnumerable<DateTimeOffset> Deadlines => _active
+        .Select(lease => lease.Deadline)
+        .OfType<DateTimeOffset>();
 
     public IEnumerable<string> RunningJobs => _undisposed
-        .Where(lease => Coordination.JobRunner.IsLeaseOfRun(lease.Resource)).Select(lease => $"the holder of {lease.Resource}");
+        .Where(lease => Coordination.JobRunner.IsLeaseOfRun(lease.Resource))
+        .Select(lease => $"the holder of {lease.Resource}");
 
     /// <summary>Returns the holder and the waiters of an exclusive lease.</summary>
-    public IEnumerable<MemoryLease> Of(string key) => _active.Where(lease => lease.Key == key && lease.Kind == LeaseKind.Plain);
+    public IEnumerable<MemoryLease> Of(string key)
+    {
+        return _active.Where(lease => lease.Key == key && lease.Kind == LeaseKind.Plain);
+    }
 
     public long LastTokenOf(string key) => _lastTokens.GetValueOrDefault(key);
 
@@ -34,57 +40,103 @@ internal sealed class LeaseTable(MemoryState state)
 
     public void Lose(string prefix)
     {
-        if (Expire(lease => !lease.IsWaiting && lease.Resource.StartsWith(prefix, StringComparison.Ordinal)) == 0)
+        var count = Expire(lease => !lease.IsWaiting && lease.Resource.StartsWith(prefix, StringComparison.Ordinal));
+        if (count > 0)
         {
-            throw new InvalidOperationException($"No lease whose name starts with '{prefix}' is held. These are held: "
-                + $"[{string.Join(", ", _active.Where(lease => !lease.IsWaiting).Select(lease => lease.Resource))}].");
+            return;
         }
+
+        var held = _active
+            .Where(lease => !lease.IsWaiting)
+            .Select(lease => lease.Resource);
+        throw new InvalidOperationException(
+            $"No lease whose name starts with '{prefix}' is held. These are held: [{string.Join(", ", held)}].");
     }
 
     /// <summary>Ends the waits and the renewals of a host that has stopped.</summary>
     public void Abandon(object provider)
     {
         Expire(lease => lease.Provider == provider && lease.IsWaiting);
-        _active.FindAll(lease => lease.Provider == provider).ForEach(lease => lease.StopRenewing());
+        foreach (var lease in _active)
+        {
+            if (lease.Provider == provider)
+            {
+                lease.StopRenewing();
+            }
+        }
     }
 
     /// <summary>Expires leases, grants the free ones, and ends the waits that have timed out.</summary>
     public void Update()
     {
         Expire(lease => !lease.IsWaiting && lease.Deadline <= state.Now);
+
+        // Readers may have waited only for a writer that has now timed out, so a timeout causes another round.
         do
         {
-            foreach (var line in _active.GroupBy(lease => (lease.Key, lease.Kind.Family)))
+            foreach (var queue in _active.GroupBy(lease => (lease.Key, lease.Kind.Family)))
             {
-                var holders = line.Where(lease => !lease.IsWaiting).ToList();
-                foreach (var waiter in line.Where(lease => lease.IsWaiting).TakeWhile(waiter => Fits(waiter.Kind, holders)))
-                {
-                    Grant(waiter, holders);
-                }
+                GrantToWaiters(queue);
             }
         }
-        // Readers may have waited only for a writer that now gives up.
         while (Expire(lease => lease.IsWaiting && lease.Deadline <= state.Now) > 0);
     }
 
-    private static bool Fits(LeaseKind kind, List<MemoryLease> holders)
-        => kind.Permits > 0 ? holders.Count < kind.Permits : holders.TrueForAll(holder => kind.IsShared && holder.Kind.IsShared);
-
-    private void Grant(MemoryLease waiter, List<MemoryLease> holders)
+    private static bool CanGrant(LeaseKind kind, List<MemoryLease> holders)
     {
+        if (kind.Permits > 0)
+        {
+            return holders.Count < kind.Permits;
+        }
+
+        return holders.TrueForAll(holder => kind.IsShared && holder.Kind.IsShared);
+    }
+
+    /// <summary>Returns the lowest permit of a semaphore that is not held; 0 for other leases.</summary>
+    private static int FreePermit(LeaseKind kind, List<MemoryLease> holders)
+    {
+        var held = holders.Select(holder => holder.Permit);
+        return Enumerable.Range(1, kind.Permits).Except(held).FirstOrDefault();
+    }
+
+    private void GrantToWaiters(IEnumerable<MemoryLease> queue)
+    {
+        var holders = queue.Where(lease => !lease.IsWaiting).ToList();
+        foreach (var waiter in queue.Where(lease => lease.IsWaiting))
+        {
+            if (!CanGrant(waiter.Kind, holders))
+            {
+                return;
+            }
+
+            waiter.Grant(IssueToken(waiter, holders), FreePermit(waiter.Kind, holders));
+            holders.Add(waiter);
+            _undisposed.Add(waiter);
+        }
+    }
+
+    private long IssueToken(MemoryLease waiter, List<MemoryLease> holders)
+    {
+        if (waiter.Kind.IsShared && holders.Count > 0)
+        {
+            return holders[0].FencingToken;
+        }
+
         // As in Redis, a token is a time in microseconds, which does not fit into 32 bits.
         var microseconds = (state.Now - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
-        var token = waiter.Kind.IsShared && holders is [var reader, ..] ? reader.FencingToken
-            : _lastTokens[waiter.Key] = Math.Max(LastTokenOf(waiter.Key) + 1, microseconds);
-        waiter.Grant(token, Enumerable.Range(1, waiter.Kind.Permits).Except(holders.Select(holder => holder.Permit)).FirstOrDefault());
-        holders.Add(waiter);
-        _undisposed.Add(waiter);
+        var token = Math.Max(LastTokenOf(waiter.Key) + 1, microseconds);
+        _lastTokens[waiter.Key] = token;
+        return token;
     }
 
     private int Expire(Predicate<MemoryLease> predicate)
     {
         var expired = _active.FindAll(predicate);
-        expired.ForEach(lease => lease.Expire());
+        foreach (var lease in expired)
+        {
+            lease.Expire();
+        }
+
         return _active.RemoveAll(expired.Contains);
     }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination;
 using AspireRedis.Coordination.Diagnostics;
 using Microsoft.Extensions.Logging;
@@ -14,7 +15,7 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
         cancellationToken.ThrowIfCancellationRequested();
         var type = types.Of(typeof(T));
         var payload = ChannelEnvelope.Write(type, message, Guid.CreateVersion7().ToString(), null);
-        state.Change(() => state.Subscriptions.ForEach(subscription => subscription.Offer(type, payload)));
+        state.Change(() => state.Send(type, payload));
         return Task.CompletedTask;
     }
 
@@ -22,17 +23,24 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
         where T : class
     {
         ArgumentNullException.ThrowIfNull(handler);
-        return state.CallAsync<IAsyncDisposable>(() =>
+        return state.CallAsync(Subscribe, cancellationToken);
+
+        IAsyncDisposable Subscribe()
         {
-            state.Subscriptions.Add(new(
-                state, types.Of(typeof(T)), (message, token) => handler.HandleAsync((T)message, token), handler.HandleGapAsync, logger));
-            return state.Subscriptions[^1];
-        }, cancellationToken);
+            var subscription = new MemorySubscription(
+                state,
+                types.Of(typeof(T)),
+                (message, token) => handler.HandleAsync((T)message, token),
+                handler.HandleGapAsync,
+                logger);
+            state.Subscriptions.Add(subscription);
+            return subscription;
+        }
     }
 }
 
 /// <summary>Calls one handler with one message at a time.</summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage("Usage", "CA2213", Justification = "A stuck handler may outlive the subscription.")]
+[SuppressMessage("Usage", "CA2213", Justification = "A stuck handler may outlive the subscription.")]
 internal sealed class MemorySubscription(
     MemoryState state, ChannelType type, Func<object, CancellationToken, Task> handleAsync,
     Func<ChannelGap, CancellationToken, Task> handleGapAsync, ILogger logger) : IAsyncDisposable
@@ -72,15 +80,11 @@ internal sealed class MemorySubscription(
     private async Task HandleAllAsync()
     {
         RunningWork.Current = _work;
-        while (state.Change(Continue))
+        while (state.Change(HasMoreWork))
         {
             try
             {
-                var (payload, gap) = await _buffer.TakeAsync(_ended.Token).ConfigureAwait(false);
-                var handling = gap is null
-                    ? handleAsync(ChannelEnvelope.Read(type, payload).Message, _ended.Token)
-                    : handleGapAsync(gap, _ended.Token);
-                await handling.ConfigureAwait(false);
+                await HandleNextAsync().ConfigureAwait(false);
             }
             catch (Exception e)
             {
@@ -90,8 +94,21 @@ internal sealed class MemorySubscription(
         }
     }
 
+    private async Task HandleNextAsync()
+    {
+        var (payload, gap) = await _buffer.TakeAsync(_ended.Token).ConfigureAwait(false);
+        if (gap is not null)
+        {
+            await handleGapAsync(gap, _ended.Token).ConfigureAwait(false);
+            return;
+        }
+
+        var envelope = ChannelEnvelope.Read(type, payload);
+        await handleAsync(envelope.Message, _ended.Token).ConfigureAwait(false);
+    }
+
     /// <summary>Returns true if another message or gap is waiting; otherwise, ends the work.</summary>
-    private bool Continue()
+    private bool HasMoreWork()
     {
         if (_buffer.IsEmpty || _ended.IsCancellationRequested)
         {

@@ -377,7 +377,7 @@ internal sealed class MemoryConsumer(
         {
             StackTrace = reason.StackTrace,
         };
-        Stored.DeadLetters.Add((letter, entry));
+        Stored.DeadLetters.Add(new StoredDeadLetter(letter, entry));
         logger.LogError(
             "Entry {EntryId} of {Stream} became a dead letter: {Reason}.", entry.Id, stream.Name, reason.Text);
     }

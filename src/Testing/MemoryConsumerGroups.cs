@@ -7,81 +7,107 @@ namespace AspireRedis.Testing;
 internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events, IMarkStore marks) : IConsumerGroups
 {
     public Task<IReadOnlyList<ConsumerGroupStatus>> ListAsync(CancellationToken cancellationToken = default)
-        => state.CallAsync<IReadOnlyList<ConsumerGroupStatus>>(() =>
-        [
-            .. state.Streams.Where(stream => events.Streams.Any(known => known.Name == stream.Name))
-                .SelectMany(stream => stream.Groups.Values.Select(group => Describe(stream, group))),
-        ], cancellationToken);
+    {
+        return state.CallAsync(List, cancellationToken);
+
+        IReadOnlyList<ConsumerGroupStatus> List()
+        {
+            var names = events.Streams.Select(stream => stream.Name).ToHashSet();
+            return state.Streams
+                .Where(stream => names.Contains(stream.Name))
+                .SelectMany(stream => stream.Groups.Values, Describe)
+                .ToList();
+        }
+    }
 
     public Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => Find(stream, group) is { } found ? Describe(state.StreamOf(stream), found) : null, cancellationToken);
+    {
+        return state.CallAsync(DescribeIfFound, cancellationToken);
+
+        ConsumerGroupStatus? DescribeIfFound()
+        {
+            var found = Find(stream, group);
+            return found is null ? null : Describe(state.StreamOf(stream), found);
+        }
+    }
 
     public Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
+    {
+        return state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
+    }
 
     public async Task<bool> DeleteAsync(string stream, string group, CancellationToken cancellationToken = default)
     {
-        var exists = await state.CallAsync(() =>
-        {
-            if (Find(stream, group) is not { } found)
-            {
-                return false;
-            }
-            if (found.Consumers.Count > 0)
-            {
-                throw new NotSupportedException($"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.");
-            }
-            state.StreamOf(stream).Epochs[group] = found.Epoch + 1;
-            return state.StreamOf(stream).Groups.Remove(group);
-        }, cancellationToken).ConfigureAwait(false);
+        var exists = await ChangeIfFoundAsync(stream, group, Delete, cancellationToken).ConfigureAwait(false);
         await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
         return exists;
+
+        void Delete(StoredGroup found)
+        {
+            if (found.Consumers.Count > 0)
+            {
+                throw new NotSupportedException(
+                    $"The group '{group}' cannot be deleted in memory while it runs. Stop its hosts first.");
+            }
+
+            var stored = state.StreamOf(stream);
+            stored.Epochs[group] = found.Epoch + 1;
+            stored.Groups.Remove(group);
+        }
     }
 
     public Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => (Find(stream, group)?.IsPaused = true) is not null, cancellationToken);
-
-    public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default) => state.CallAsync(() =>
     {
-        var found = Find(stream, group);
-        found?.HeldUntil = default;
-        if (found is { IsPaused: true })
-        {
-            found.IsPaused = false;
-            foreach (var open in found.Open.Where(open => open.IsPending))
-            {
-                open.RetryAt = default;
-            }
-        }
-        return found is not null;
-    }, cancellationToken);
+        return ChangeIfFoundAsync(stream, group, found => found.IsPaused = true, cancellationToken);
+    }
+
+    public Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default)
+    {
+        return ChangeIfFoundAsync(stream, group, found => found.Resume(), cancellationToken);
+    }
 
     public async Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
     {
-        var epoch = await state.CallAsync(() =>
+        var epoch = await state.CallAsync(Restart, cancellationToken).ConfigureAwait(false);
+        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
+        return epoch;
+
+        long Restart()
         {
-            var found = Find(stream, group) ?? throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
+            var found = Find(stream, group);
+            if (found is null)
+            {
+                throw new InvalidOperationException($"The stream '{stream}' has no group '{group}'.");
+            }
+
             state.StreamOf(stream).Epochs[group] = found.Epoch + 1;
             found.StartAt(from);
             return found.Epoch;
-        }, cancellationToken).ConfigureAwait(false);
-        await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
-        return epoch;
+        }
     }
 
     public Task<long> CountScheduledAsync(string stream, CancellationToken cancellationToken = default)
-        => state.CallAsync<long>(() => state.StreamOf(stream, events).Timers.Count, cancellationToken);
+    {
+        return state.CallAsync<long>(() => state.StreamOf(stream, events).Timers.Count, cancellationToken);
+    }
 
     public Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
         string stream, int count = 100, CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, 10_000);
-        return state.CallAsync<IReadOnlyList<ScheduledEvent>>(() =>
-        [
-            .. from timer in state.StreamOf(stream, events).Timers.Take(count)
-               let name = timer.Name.Split(':', 2)
-               select new ScheduledEvent(name[0], name[1], timer.DueAt),
-        ], cancellationToken);
+        return state.CallAsync(List, cancellationToken);
+
+        IReadOnlyList<ScheduledEvent> List()
+        {
+            List<ScheduledEvent> scheduled = [];
+            foreach (var timer in state.StreamOf(stream, events).Timers.Take(count))
+            {
+                var typeAndKey = timer.Name.Split(':', 2);
+                scheduled.Add(new ScheduledEvent(typeAndKey[0], typeAndKey[1], timer.DueAt));
+            }
+
+            return scheduled;
+        }
     }
 
     public Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
@@ -89,17 +115,34 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     {
         ArgumentNullException.ThrowIfNull(predicate);
         var type = events.Of(typeof(TEvent));
-        return state.CallAsync(() =>
+        return state.CallAsync(Erase, cancellationToken);
+
+        ErasedEvents Erase()
         {
             var stream = state.StreamOf(type.Stream.Name, events);
             var search = new ErasureSearch<TEvent>(type, predicate);
-            stream.Timers.ForEach(timer => search.Matches(timer.Fields));
-            stream.DeadLetters.ForEach(letter => search.Matches(letter.Entry.Fields));
-            var open = stream.Groups.Values.SelectMany(group => group.Open).Select(entry => entry.Entry).ToHashSet();
-            var handled = stream.Entries.FindAll(entry => search.Matches(entry.Fields) && !open.Contains(entry)).ToHashSet();
+
+            // Timers and dead letters are not erased, but the search counts them as remaining.
+            foreach (var timer in stream.Timers)
+            {
+                search.Matches(timer.Fields);
+            }
+
+            foreach (var letter in stream.DeadLetters)
+            {
+                search.Matches(letter.Entry.Fields);
+            }
+
+            var unfinished = stream.Groups.Values
+                .SelectMany(group => group.Open)
+                .Select(open => open.Entry)
+                .ToHashSet();
+            var handled = stream.Entries
+                .Where(entry => search.Matches(entry.Fields) && !unfinished.Contains(entry))
+                .ToHashSet();
             stream.Entries.RemoveAll(handled.Contains);
             return new ErasedEvents(handled.Count, search.Found - handled.Count);
-        }, cancellationToken);
+        }
     }
 
     public Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
@@ -126,20 +169,13 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
-        return state.CallAsync(() => Find(stream, group)?.Keys.Paused.Add(key) is not null, cancellationToken);
+        return ChangeIfFoundAsync(stream, group, found => found.Keys.Paused.Add(key), cancellationToken);
     }
 
     public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
-        return state.CallAsync(Resume, cancellationToken);
-
-        bool Resume()
-        {
-            var found = Find(stream, group);
-            found?.Keys.Resume(key);
-            return found is not null;
-        }
+        return ChangeIfFoundAsync(stream, group, found => found.Keys.Resume(key), cancellationToken);
     }
 
     public async Task<long> DeleteBacklogAsync(
@@ -164,7 +200,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
                 return [];
             }
 
-            var waiting = SortedEntriesOf(found).Where(open => open.Entry.FairnessKey == key && !open.IsRunning).ToHashSet();
+            var waiting = SortedEntriesOf(found)
+                .Where(open => open.Entry.FairnessKey == key && !open.IsRunning)
+                .ToHashSet();
             found.Open.RemoveAll(waiting.Contains);
             return waiting;
         }
@@ -172,14 +210,38 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
 
     // Only a group whose handlers have a fairness key sorts its entries by key.
     private static List<OpenEntry> SortedEntriesOf(StoredGroup group)
-        => group.Consumers.Exists(consumer => consumer.IsFair) ? group.Open : [];
-
-    private Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
     {
-        var epoch = state.Read(() => state.StreamOf(stream).Epochs.GetValueOrDefault(group));
-        var parts = state.Read(() => state.StreamOf(stream).Entries.Select(entry => entry.Key).Distinct().ToList());
-        return Task.WhenAll(parts.Select(
-            key => Marks.AbandonAllAsync(marks, StreamKeys.MarksOf(stream, key, group, epoch - 1, null, eventId: ""), cancellationToken)));
+        var isFair = group.Consumers.Exists(consumer => consumer.IsFair);
+        return isFair ? group.Open : [];
+    }
+
+    /// <returns>true if the group exists; otherwise, false.</returns>
+    private Task<bool> ChangeIfFoundAsync(string stream, string group, Action<StoredGroup> change, CancellationToken cancellationToken)
+    {
+        return state.CallAsync(Change, cancellationToken);
+
+        bool Change()
+        {
+            if (Find(stream, group) is not { } found)
+            {
+                return false;
+            }
+
+            change(found);
+            return true;
+        }
+    }
+
+    private async Task AbandonEarlierEpochsAsync(string stream, string group, CancellationToken cancellationToken)
+    {
+        var stored = state.Read(() => state.StreamOf(stream));
+        var epoch = state.Read(() => stored.Epochs.GetValueOrDefault(group));
+        var partitionKeys = state.Read(() => stored.Entries.Select(entry => entry.Key).ToHashSet());
+        foreach (var key in partitionKeys)
+        {
+            var keys = StreamKeys.MarksOf(stream, key, group, epoch - 1, null, eventId: "");
+            await Marks.AbandonAllAsync(marks, keys, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private StoredGroup? Find(string stream, string group)
@@ -191,9 +253,19 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     private ConsumerGroupStatus Describe(StoredStream stream, StoredGroup group)
     {
         var pending = group.Open.FindAll(open => open.IsPending);
-        return new(stream.Name, group.Name, group.Open.Count - pending.Count + stream.Timers.Count(timer => timer.DueAt <= state.Now),
-            pending.Count, pending.Max(open => (TimeSpan?)(state.Now - StreamFields.AppendedAt(open.Entry.Id))), group.Consumers.Count,
-            stream.DeadLetters.Count, SilentFor: null)
+        var dueTimers = stream.Timers.Count(timer => timer.DueAt <= state.Now);
+        var lag = group.Open.Count - pending.Count + dueTimers;
+        var oldestPendingAge = pending.Max(open => (TimeSpan?)(state.Now - StreamFields.AppendedAt(open.Entry.Id)));
+
+        return new ConsumerGroupStatus(
+            stream.Name,
+            group.Name,
+            lag,
+            pending.Count,
+            oldestPendingAge,
+            group.Consumers.Count,
+            stream.DeadLetters.Count,
+            SilentFor: null)
         {
             IsPaused = group.IsPaused,
         };

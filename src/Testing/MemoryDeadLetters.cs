@@ -16,35 +16,60 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
 
     public Task<DeadLetterBatch> CountAsync(
         string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => new DeadLetterBatch(Scan(stream, filter, cursor, int.MaxValue).Items.Count, null), cancellationToken);
+    {
+        return state.CallAsync(Count, cancellationToken);
+
+        DeadLetterBatch Count()
+        {
+            var page = Scan(stream, filter, cursor, int.MaxValue);
+            return new DeadLetterBatch(page.Items.Count, null);
+        }
+    }
 
     public Task<DeadLetterBatch> RequeueAllAsync(
         string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = IDeadLetters.MaxPage,
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
-        return state.CallAsync(() =>
+        return state.CallAsync(RequeuePage, cancellationToken);
+
+        DeadLetterBatch RequeuePage()
         {
             var page = Scan(stream, filter, cursor, count);
-            return new DeadLetterBatch(page.Items.Count(letter => Requeue(stream, letter.Id) is not null), page.Next);
-        }, cancellationToken);
+            foreach (var letter in page.Items)
+            {
+                Requeue(stream, letter.Id);
+            }
+
+            return new DeadLetterBatch(page.Items.Count, page.Next);
+        }
     }
 
     public Task<DeadLetter?> FindAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => state.CallAsync<DeadLetter?>(
-            () => StreamOf(stream).DeadLetters.Find(dead => dead.Letter.Id == id).Letter, cancellationToken);
+    {
+        return state.CallAsync(() => StreamOf(stream).FindDeadLetter(id)?.Letter, cancellationToken);
+    }
 
     public Task<string?> RequeueAsync(string stream, string id, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => Requeue(stream, id), cancellationToken);
+    {
+        return state.CallAsync(() => Requeue(stream, id), cancellationToken);
+    }
 
     public async Task<bool> DeleteAsync(string stream, string id, CancellationToken cancellationToken = default)
     {
-        if (await state.CallAsync(() => Delete(stream, id), cancellationToken).ConfigureAwait(false) is not { } keys)
+        var deleted = await state.CallAsync(() => Delete(stream, id), cancellationToken).ConfigureAwait(false);
+        if (deleted is not { } keys)
         {
             return false;
         }
+
         await new Marks(marks, keys).ReleaseAsync(Marks.DefaultWindow, CancellationToken.None).ConfigureAwait(false);
         return true;
+    }
+
+    private static bool IsBefore(string left, string right)
+    {
+        return StreamEntryId.Parse(left).CompareTo(StreamEntryId.Parse(right)) < 0;
     }
 
     private StoredStream StreamOf(string stream) => state.StreamOf(stream, events);
@@ -53,36 +78,70 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
     private MarkKeys? Delete(string stream, string id)
     {
         var stored = StreamOf(stream);
-        var dead = stored.DeadLetters.Find(dead => dead.Letter.Id == id);
-        if (!stored.DeadLetters.Remove(dead))
+        if (stored.FindDeadLetter(id) is not { } dead)
         {
             return null;
         }
+
+        stored.DeadLetters.Remove(dead);
         var group = dead.Letter.Group;
         var epoch = stored.Epochs.GetValueOrDefault(group);
-        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Entry.EventName, dead.Letter.Fields[StreamFields.EventId]);
+        var eventId = dead.Letter.Fields[StreamFields.EventId];
+        return StreamKeys.MarksOf(stream, dead.Entry.Key, group, epoch, dead.Entry.EventName, eventId);
     }
 
     private string? Requeue(string stream, string id)
     {
         var stored = StreamOf(stream);
-        var dead = stored.DeadLetters.Find(dead => dead.Letter.Id == id);
-        return stored.DeadLetters.Remove(dead) ? stored.Append(dead.Entry.Key, dead.Entry.Fields, dead.Letter.Group) : null;
+        if (stored.FindDeadLetter(id) is not { } dead)
+        {
+            return null;
+        }
+
+        stored.DeadLetters.Remove(dead);
+        return stored.Append(dead.Entry.Key, dead.Entry.Fields, dead.Letter.Group);
     }
 
-    /// <summary>A cursor names the last dead letter so far and the end of the scan. The scan may have requeued newer ones.</summary>
     private Page<DeadLetter> Scan(string stream, DeadLetterFilter? filter, string? cursor, int count)
     {
-        filter ??= new();
-        var (after, until) = cursor is null ? ("0-0", StreamOf(stream).NextDeadLetterId())
-            : cursor.Split('/') is [var last, var end] && StreamEntryId.IsValid(last) && StreamEntryId.IsValid(end) ? (last, end)
-            : throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
-        var found = StreamOf(stream).DeadLetters.Select(dead => dead.Letter)
-            .Where(letter => IsBefore(after, letter.Id) && IsBefore(letter.Id, until) && filter.Matches(letter)
-                && !(state.Now - letter.At < filter.OlderThan) && !(state.Now - letter.At > filter.YoungerThan))
-            .Take(count).ToList();
-        return new(found, found.Count == count ? $"{found[^1].Id}/{until}" : null);
+        var (after, until) = RangeOf(stream, cursor);
+        var found = StreamOf(stream).DeadLetters
+            .Select(dead => dead.Letter)
+            .Where(letter => IsBefore(after, letter.Id) && IsBefore(letter.Id, until))
+            .Where(letter => filter is null || Matches(letter, filter))
+            .Take(count)
+            .ToList();
 
-        static bool IsBefore(string left, string right) => StreamEntryId.Parse(left).CompareTo(StreamEntryId.Parse(right)) < 0;
+        var next = found.Count == count ? $"{found[^1].Id}/{until}" : null;
+        return new Page<DeadLetter>(found, next);
+    }
+
+    /// <summary>Returns the ids between which a scan continues.</summary>
+    /// <remarks>A cursor includes the end of the scan, because requeued events may become new dead letters in the meantime.</remarks>
+    private (string After, string Until) RangeOf(string stream, string? cursor)
+    {
+        if (cursor is null)
+        {
+            return ("0-0", StreamOf(stream).NextDeadLetterId());
+        }
+
+        var ids = cursor.Split('/');
+        if (ids.Length != 2 || !StreamEntryId.IsValid(ids[0]) || !StreamEntryId.IsValid(ids[1]))
+        {
+            throw new ArgumentException($"'{cursor}' is not a cursor that a previous call returned.", nameof(cursor));
+        }
+
+        return (ids[0], ids[1]);
+    }
+
+    private bool Matches(DeadLetter letter, DeadLetterFilter filter)
+    {
+        var age = state.Now - letter.At;
+        if (age < filter.OlderThan || age > filter.YoungerThan)
+        {
+            return false;
+        }
+
+        return filter.Matches(letter);
     }
 }

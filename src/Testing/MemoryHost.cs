@@ -19,7 +19,14 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
     public bool HasStopped => _stopping.IsCancellationRequested;
 
     /// <summary>Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines => DueTimes().Select(job => job.At > state.Now ? job.At : state.Now.AddSeconds(1));
+    public IEnumerable<DateTimeOffset> Deadlines
+    {
+        get
+        {
+            var nextTry = state.Now.AddSeconds(1);
+            return ScheduledJobs().Select(job => job.DueAt > state.Now ? job.DueAt : nextTry);
+        }
+    }
 
     public Task StartAsync(CancellationToken cancellationToken)
     {
@@ -36,22 +43,54 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
     /// <param name="tried">The records of the jobs that were returned before. If such a job is unchanged, it may not start yet.</param>
     public Action? FindDueJob(HashSet<string> tried)
     {
-        var (job, id, _) = DueTimes().Where(due => due.At <= state.Now).OrderBy(due => due.At).FirstOrDefault(
-            due => tried.Add(Encoding.UTF8.GetString(state.ValueOf(records.Of<RecurringJobState>().KeyOf(due.Id)).Value!.Value.Span)));
-        return job is null ? null : () => Background.Start(() => runner.RunAsync(job, id, _stopping.Token, _stopping.Token));
+        var dueJobs = ScheduledJobs()
+            .Where(job => job.DueAt <= state.Now)
+            .OrderBy(job => job.DueAt);
+        foreach (var job in dueJobs)
+        {
+            var key = records.Of<RecurringJobState>().KeyOf(job.Id);
+            var record = state.ValueOf(key).Value!.Value;
+            if (tried.Add(Encoding.UTF8.GetString(record.Span)))
+            {
+                return () => Start(job);
+            }
+        }
+
+        return null;
     }
 
-    private IEnumerable<(JobDefinition Job, string Id, DateTimeOffset At)> DueTimes()
-        => from job in store.Jobs
-           where !HasStopped
-           from entry in state.Indexes.GetValueOrDefault(store.IndexKeyOf(job.Name, JobStore.Due)) ?? []
-           select (job, entry.Key, DateTimeOffset.FromUnixTimeMilliseconds((long)entry.Value));
+    private void Start(ScheduledJob job)
+    {
+        _ = Background.Start(() => runner.RunAsync(job.Definition, job.Id, _stopping.Token, _stopping.Token));
+    }
+
+    private IEnumerable<ScheduledJob> ScheduledJobs()
+    {
+        if (HasStopped)
+        {
+            yield break;
+        }
+
+        foreach (var job in store.Jobs)
+        {
+            var indexKey = store.IndexKeyOf(job.Name, JobStore.Due);
+            foreach (var (id, score) in state.Indexes.GetValueOrDefault(indexKey) ?? [])
+            {
+                yield return new ScheduledJob(job, id, DateTimeOffset.FromUnixTimeMilliseconds((long)score));
+            }
+        }
+    }
+
+    private sealed record ScheduledJob(JobDefinition Definition, string Id, DateTimeOffset DueAt);
 }
 
 /// <summary>Lets jobs start by the clock of the test.</summary>
 internal sealed class MemoryJobClock(MemoryState state) : IJobClock
 {
     public Task<DateTimeOffset> NowAsync(CancellationToken cancellationToken)
+    {
         // Like Redis, this returns whole milliseconds. The index of due jobs has no finer times.
-        => Task.FromResult(DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetUtcNow().ToUnixTimeMilliseconds()));
+        var milliseconds = state.Clock.GetUtcNow().ToUnixTimeMilliseconds();
+        return Task.FromResult(DateTimeOffset.FromUnixTimeMilliseconds(milliseconds));
+    }
 }

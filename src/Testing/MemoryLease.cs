@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using AspireRedis.Coordination;
 
 namespace AspireRedis.Testing;
@@ -12,7 +13,7 @@ internal sealed record LeaseKind(string Family, bool IsShared = false, int Permi
 }
 
 /// <summary>A request for a lease and, once it is granted, the lease itself. A renewed lease never expires.</summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage("Usage", "CA2213", Justification = "LostToken must stay usable after the release.")]
+[SuppressMessage("Usage", "CA2213", Justification = "LostToken must stay usable after the release.")]
 internal sealed class MemoryLease(MemoryState state, object provider, string resource, LeaseKind kind, LeaseOptions options) : ILease
 {
     private readonly CancellationTokenSource _lost = new();
@@ -47,11 +48,14 @@ internal sealed class MemoryLease(MemoryState state, object provider, string res
 
     public bool IsHeld { get => state.Read(() => field); private set; }
 
-    public TimeSpan Remaining => state.Read(() => Deadline - state.Now ?? (IsHeld ? options.Ttl : TimeSpan.Zero));
+    public TimeSpan Remaining => state.Read(GetRemaining);
 
     public void Grant(long token, int permit)
     {
-        (FencingToken, Permit, IsHeld, Deadline) = (token, permit, true, options.AutoRenew ? null : state.Now + options.Ttl);
+        FencingToken = token;
+        Permit = permit;
+        IsHeld = true;
+        Deadline = options.AutoRenew ? null : state.Now + options.Ttl;
         _result.SetResult(this);
     }
 
@@ -61,8 +65,12 @@ internal sealed class MemoryLease(MemoryState state, object provider, string res
     public void Expire()
     {
         IsHeld = false;
-        // The callbacks of the token must not run under the lock.
-        _ = _result.TrySetResult(null) ? Task.CompletedTask : _lost.CancelAsync();
+        var wasWaiting = _result.TrySetResult(null);
+        if (!wasWaiting)
+        {
+            // The callbacks of the token must not run under the lock.
+            _ = _lost.CancelAsync();
+        }
     }
 
     public ValueTask DisposeAsync()
@@ -73,5 +81,15 @@ internal sealed class MemoryLease(MemoryState state, object provider, string res
             state.Leases.Remove(this);
         });
         return default;
+    }
+
+    private TimeSpan GetRemaining()
+    {
+        if (Deadline is { } deadline)
+        {
+            return deadline - state.Now;
+        }
+
+        return IsHeld ? options.Ttl : TimeSpan.Zero;
     }
 }

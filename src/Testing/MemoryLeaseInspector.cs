@@ -15,8 +15,16 @@ internal sealed class MemoryLeaseInspector(MemoryState state) : ILeaseInspector
     {
         LeaseKeys.Validate(resource);
         string key = LeaseKeys.Of(resource).Lease!;
-        var holder = state.Leases.Of(key).FirstOrDefault(lease => !lease.IsWaiting);
-        return new(resource, holder?.Holder, holder?.FencingToken, holder?.Remaining, state.Leases.Of(key).Count(lease => lease.IsWaiting),
+        var leases = state.Leases.Of(key).ToList();
+        var holder = leases.Find(lease => !lease.IsWaiting);
+        var waiters = leases.Count(lease => lease.IsWaiting);
+
+        return new LeaseStatus(
+            resource,
+            holder?.Holder,
+            holder?.FencingToken,
+            holder?.Remaining,
+            waiters,
             state.Leases.LastTokenOf(key));
     }
 }

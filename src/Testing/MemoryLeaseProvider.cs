@@ -18,11 +18,18 @@ internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, obj
         LeaseKeys.Validate(resource, options);
         if (kind != LeaseKind.Plain && options.Durability != Durability.Memory)
         {
-            throw new ArgumentException("LeaseOptions.Durability must be Memory for shared leases and semaphores.", nameof(options));
+            throw new ArgumentException(
+                "LeaseOptions.Durability must be Memory for shared leases and semaphores.",
+                nameof(options));
         }
         cancellationToken.ThrowIfCancellationRequested();
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.
-        var request = state.Change(() => state.Leases.Add(new MemoryLease(state, owner ?? this, resource, kind, options with { })));
+        var request = state.Change(() =>
+        {
+            var lease = new MemoryLease(state, owner ?? this, resource, kind, options with { });
+            return state.Leases.Add(lease);
+        });
+
         try
         {
             return await request.Result.WaitAsync(cancellationToken).ConfigureAwait(false);

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -16,7 +17,9 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         ArgumentNullException.ThrowIfNull(limit);
         ArgumentNullException.ThrowIfNull(partition);
         limit.Validate();
-        return new Limiter(limit with { LocalShare = 1 }, RedisRateLimiters.KeyOf(limit.Policy, partition), _locals);
+
+        var key = RedisRateLimiters.KeyOf(limit.Policy, partition);
+        return new Limiter(limit with { LocalShare = 1 }, key, _locals);
     }
 
     public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
@@ -25,7 +28,9 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
     public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
     {
         limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(resource => Partition(limit, partition(resource)), StringComparer.Ordinal);
+        return PartitionedRateLimiter.Create<TResource, string>(
+            resource => Partition(limit, partition(resource)),
+            StringComparer.Ordinal);
     }
 
     public ValueTask DisposeAsync() => state.Limits.LeaveAsync();
@@ -39,12 +44,15 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
             => new(_decide(permits));
 
         protected override Task<RateLimitDecision> WaitAsync(
-            PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken) => Task.FromResult(refusal);
+            PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+        {
+            return Task.FromResult(refusal);
+        }
     }
 }
 
 /// <summary>The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.</summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
+[SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
 internal sealed class SharedLimits
 {
     private readonly Lock _lock = new();
@@ -55,7 +63,13 @@ internal sealed class SharedLimits
     {
         lock (_lock)
         {
-            return _hosts++ == 0 ? _limits = new() : _limits!;
+            if (_hosts == 0)
+            {
+                _limits = new LocalLimits();
+            }
+
+            _hosts++;
+            return _limits!;
         }
     }
 
@@ -63,7 +77,8 @@ internal sealed class SharedLimits
     {
         lock (_lock)
         {
-            return --_hosts == 0 ? _limits!.DisposeAsync() : default;
+            _hosts--;
+            return _hosts == 0 ? _limits!.DisposeAsync() : ValueTask.CompletedTask;
         }
     }
 }

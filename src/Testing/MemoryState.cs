@@ -18,7 +18,8 @@ internal sealed class MemoryState
 
     public MemoryState(TimeProvider clock)
     {
-        (Clock, Leases) = (clock, new LeaseTable(this));
+        Clock = clock;
+        Leases = new LeaseTable(this);
         _ = Background.Run(FollowClockAsync);
     }
 
@@ -63,17 +64,36 @@ internal sealed class MemoryState
     public Task Changed => _changed.Task;
 
     /// <summary>Gets a description of each handler and job that is running.</summary>
-    public IEnumerable<string> Busy => Streams.SelectMany(stream => stream.Busy).Concat(Leases.RunningJobs)
-        .Concat(Subscriptions.Where(subscription => subscription.IsBusy).Select(subscription => $"the channel {subscription.Type.Name}"));
+    public IEnumerable<string> Busy
+    {
+        get
+        {
+            var channels = Subscriptions
+                .Where(subscription => subscription.IsBusy)
+                .Select(subscription => $"the channel {subscription.Type.Name}");
+            return Streams
+                .SelectMany(stream => stream.Busy)
+                .Concat(Leases.RunningJobs)
+                .Concat(channels);
+        }
+    }
 
     /// <summary>Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines => Streams.SelectMany(stream => stream.Deadlines).Concat(Leases.Deadlines)
+    public IEnumerable<DateTimeOffset> Deadlines => Streams
+        .SelectMany(stream => stream.Deadlines)
+        .Concat(Leases.Deadlines)
         .Concat(Subscriptions.SelectMany(subscription => subscription.Deadlines));
 
     public StoredStream StreamOf(string name)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        return _streams.TryGetValue(name, out var stream) ? stream : _streams[name] = new StoredStream(this, name);
+        if (!_streams.TryGetValue(name, out var stream))
+        {
+            stream = new StoredStream(this, name);
+            _streams.Add(name, stream);
+        }
+
+        return stream;
     }
 
     /// <summary>Returns a stream for a host that inspects it.</summary>
@@ -88,9 +108,24 @@ internal sealed class MemoryState
     {
         if (HashField.Parse(key) is { } field)
         {
-            return FieldsOf(field.Key)?.GetValueOrDefault(field.Name, StoredValue.Missing) ?? StoredValue.Missing;
+            var fields = FieldsOf(field.Key) ?? [];
+            return fields.GetValueOrDefault(field.Name, StoredValue.Missing);
         }
-        return Records.TryGetValue(key, out var record) && !(record.ExpiresAt <= Now) ? record.Stored : StoredValue.Missing;
+
+        if (!Records.TryGetValue(key, out var record) || record.ExpiresAt <= Now)
+        {
+            return StoredValue.Missing;
+        }
+
+        return record.Stored;
+    }
+
+    public void Send(ChannelType channel, byte[] payload)
+    {
+        foreach (var subscription in Subscriptions)
+        {
+            subscription.Offer(channel, payload);
+        }
     }
 
     public void Set(HashField field, StoredValue value)
@@ -133,28 +168,34 @@ internal sealed class MemoryState
         var isNested = _lock.IsHeldByCurrentThread;
         lock (_lock)
         {
-            if (!isNested && Clock.GetUtcNow() is var now && now != Now)
+            if (!isNested)
             {
-                Now = now;
-                StartDueWork();
+                UpdateTime();
             }
+
             return read();
         }
     }
 
-    public T Change<T>(Func<T> change) => Read(() =>
+    public T Change<T>(Func<T> change)
     {
-        var result = change();
-        StartDueWork();
-        Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
-        return result;
-    });
+        return Read(() =>
+        {
+            var result = change();
+            StartDueWork();
+            SignalChange();
+            return result;
+        });
+    }
 
-    public void Change(Action change) => Change(() =>
+    public void Change(Action change)
     {
-        change();
-        return true;
-    });
+        Change(() =>
+        {
+            change();
+            return true;
+        });
+    }
 
     /// <summary>Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.</summary>
     public async Task<T> CallAsync<T>(Func<T> change, CancellationToken cancellationToken)
@@ -165,7 +206,30 @@ internal sealed class MemoryState
     }
 
     private Dictionary<string, StoredValue>? FieldsOf(string key)
-        => Hashes.TryGetValue(key, out var hash) && !(hash.ExpiresAt <= Now) ? hash.Fields : null;
+    {
+        if (!Hashes.TryGetValue(key, out var hash) || hash.ExpiresAt <= Now)
+        {
+            return null;
+        }
+
+        return hash.Fields;
+    }
+
+    private void UpdateTime()
+    {
+        var now = Clock.GetUtcNow();
+        if (now != Now)
+        {
+            Now = now;
+            StartDueWork();
+        }
+    }
+
+    private void SignalChange()
+    {
+        var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _changed, next).SetResult();
+    }
 
     private void StartDueWork()
     {
@@ -181,10 +245,16 @@ internal sealed class MemoryState
     {
         while (true)
         {
-            var (changed, now, next) = Read(() => (Changed, Now, Deadlines.Min(deadline => (DateTimeOffset?)deadline)));
-            var sleep = next is null ? Timeout.InfiniteTimeSpan
-                : TimeSpan.FromTicks(Math.Clamp((next.Value - now).Ticks, TimeSpan.TicksPerMillisecond, s_maxSleep.Ticks));
+            var (changed, now, next) = Read(() => (Changed, Now, NextDeadline()));
+            var sleep = Timeout.InfiniteTimeSpan;
+            if (next is { } deadline)
+            {
+                var ticks = Math.Clamp((deadline - now).Ticks, TimeSpan.TicksPerMillisecond, s_maxSleep.Ticks);
+                sleep = TimeSpan.FromTicks(ticks);
+            }
+
             var woken = changed.WaitAsync(sleep, Clock);
+
             // If the clock has jumped since the read, the timer is late by as much.
             if (next is null || Clock.GetUtcNow() - now < TimeSpan.FromMilliseconds(10))
             {
@@ -194,4 +264,6 @@ internal sealed class MemoryState
             }
         }
     }
+
+    private DateTimeOffset? NextDeadline() => Deadlines.Min(deadline => (DateTimeOffset?)deadline);
 }

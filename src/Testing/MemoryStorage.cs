@@ -10,41 +10,73 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         => state.CallAsync(() => state.ValueOf(key), cancellationToken);
 
     public Task<TimeSpan?> TimeToLiveAsync(string key)
-        => state.CallAsync(() => state.Records.GetValueOrDefault(key).ExpiresAt - state.Now, CancellationToken.None);
+    {
+        return state.CallAsync(
+            () => state.Records.GetValueOrDefault(key).ExpiresAt - state.Now,
+            CancellationToken.None);
+    }
 
     public async Task<CommitOutcome> CommitAsync(Commit commit)
     {
-        var isReplyLost = false;
         if (commit.Leases.Count == 0)
         {
             // Concurrent callers interleave, but commits under a lock keep their order.
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
+
+        var isReplyLost = false;
         var outcome = state.Change(() =>
         {
             var result = Check(commit);
             if (result.IsApplied)
             {
-                state.Publishers.Add(events);
-                commit.Writes.Values.Concat(commit.Changes).ToList().ForEach(Apply);
-                isReplyLost = state.RepliesToLose.Find(type => Changes(commit, type)) is { } type && state.RepliesToLose.Remove(type);
+                Apply(commit);
+                isReplyLost = TryLoseReply(commit);
             }
+
             return result;
         });
-        return isReplyLost ? throw new RedisOutcomeUnknownException(new TimeoutException("The test has called LoseNextReply.")) : outcome;
+
+        if (isReplyLost)
+        {
+            throw new RedisOutcomeUnknownException(new TimeoutException("The test has called LoseNextReply."));
+        }
+
+        return outcome;
     }
 
     public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
-        => state.CallAsync(() =>
+    {
+        return state.CallAsync(List, cancellationToken);
+
+        IndexEntry[] List()
         {
-            var entries = (state.Indexes.GetValueOrDefault(key) ?? []).Select(entry => new IndexEntry(entry.Value, entry.Key))
-                .Where(entry => after is null || IndexEntry.Order.Compare(entry, after) * (descending ? -1 : 1) > 0);
-            return (descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order)).Take(count).ToArray();
-        }, cancellationToken);
+            var index = state.Indexes.GetValueOrDefault(key) ?? [];
+            var entries = index.Select(entry => new IndexEntry(entry.Value, entry.Key));
+            var sorted = descending ? entries.OrderDescending(IndexEntry.Order) : entries.Order(IndexEntry.Order);
+            return sorted.Where(FollowsCursor).Take(count).ToArray();
+        }
+
+        bool FollowsCursor(IndexEntry entry)
+        {
+            if (after is null)
+            {
+                return true;
+            }
+
+            var order = IndexEntry.Order.Compare(entry, after);
+            return descending ? order < 0 : order > 0;
+        }
+    }
 
     public IAsyncEnumerable<string[]> ScanAsync(string prefix, CancellationToken cancellationToken)
-        => state.Read(() => state.Records.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)).ToList())
-            .Chunk(200).ToAsyncEnumerable();
+    {
+        var keys = state.Read(() => state.Records.Keys.ToList());
+        return keys
+            .Where(key => key.StartsWith(prefix, StringComparison.Ordinal))
+            .Chunk(200)
+            .ToAsyncEnumerable();
+    }
 
     public ValueTask EnsureAsync(PartitionLayout layout, bool store, CancellationToken cancellationToken)
     {
@@ -56,32 +88,121 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         => new(options.Durability ?? Durability.Memory);
 
     public string? KeyOf(ILease lease)
-        => ((lease as ScopedLease)?.Lease ?? lease) is MemoryLease own && own.Kind == LeaseKind.Plain && own.State == state
-            ? own.Key : null;
+    {
+        var inner = lease is ScopedLease scoped ? scoped.Lease : lease;
+        if (inner is MemoryLease memory && memory.Kind == LeaseKind.Plain && memory.State == state)
+        {
+            return memory.Key;
+        }
+
+        return null;
+    }
+
+    private static NameValueEntry[] Pairs(RedisValue[] fields)
+    {
+        return fields
+            .Chunk(2)
+            .Select(pair => new NameValueEntry(pair[0], pair[1]))
+            .ToArray();
+    }
+
+    private static bool IsEventOfType(Change change, EventType type)
+    {
+        var fields = change switch
+        {
+            Change.Append append => append.Fields,
+            Change.Schedule timer => timer.Fields,
+            _ => null,
+        };
+        return fields is not null && StreamFields.Find(Pairs(fields), StreamFields.RawEventType) == type.Name;
+    }
 
     private CommitOutcome Check(Commit commit)
     {
         if (commit.Leases.Find(lease => !lease.IsHeld) is { } lost)
         {
-            return new([], lost);
+            return new CommitOutcome([], lost);
         }
-        return state.RunTransactionsTwice && commit.IsFirstRun ? new([nameof(state.RunTransactionsTwice)]) : new(
-        [
-            .. commit.Reads.Where(read => state.ValueOf(read.Key).Version != read.Value).Select(read => read.Key),
-            .. commit.Shapes.Where(check => HasOtherShape(check.Key, check.Value)).Select(check => check.Key),
-            .. commit.FreeLocks.Where(name => state.Leases.Of(LeaseKeys.Of(name).Lease!).Any()),
-            .. commit.AbsentWithLock.Where(check => state.ValueOf(check.Value).Value is not null).Select(check => check.Key),
-        ]);
+
+        if (state.RunTransactionsTwice && commit.IsFirstRun)
+        {
+            return new CommitOutcome([nameof(state.RunTransactionsTwice)]);
+        }
+
+        return new CommitOutcome([.. FindConflicts(commit)]);
     }
 
-    private bool HasOtherShape(string key, string shape)
-        => StoredRecord.Parse(key, state.ValueOf(key).Value) is { } stored && stored.Shape != shape;
+    private IEnumerable<string> FindConflicts(Commit commit)
+    {
+        foreach (var (key, version) in commit.Reads)
+        {
+            if (state.ValueOf(key).Version != version)
+            {
+                yield return key;
+            }
+        }
 
-    private bool Changes(Commit commit, Type type)
-        => (records.Find(type) is { } record
-                && commit.Writes.Keys.Any(key => key.StartsWith($"{record.Name}:{{", StringComparison.Ordinal)))
-            || (events.Find(type) is { } known && commit.Changes.Select(c => (c as Change.Append)?.Fields ?? (c as Change.Schedule)?.Fields)
-                .Any(fields => fields is not null && StreamFields.Find(Pairs(fields), StreamFields.RawEventType) == known.Name));
+        foreach (var (key, shape) in commit.Shapes)
+        {
+            if (StoredRecord.Parse(key, state.ValueOf(key).Value) is { } stored && stored.Shape != shape)
+            {
+                yield return key;
+            }
+        }
+
+        foreach (var name in commit.FreeLocks)
+        {
+            if (state.Leases.Of(LeaseKeys.Of(name).Lease!).Any())
+            {
+                yield return name;
+            }
+        }
+
+        foreach (var (name, key) in commit.AbsentWithLock)
+        {
+            if (state.ValueOf(key).Value is not null)
+            {
+                yield return name;
+            }
+        }
+    }
+
+    /// <summary>Returns true, once, if the test has called <c>LoseNextReply</c> for a type that a commit changes.</summary>
+    private bool TryLoseReply(Commit commit)
+    {
+        var type = state.RepliesToLose.Find(type => WritesRecord(commit, type) || PublishesEvent(commit, type));
+        return type is not null && state.RepliesToLose.Remove(type);
+    }
+
+    private bool WritesRecord(Commit commit, Type type)
+    {
+        if (records.Find(type) is not { } record)
+        {
+            return false;
+        }
+
+        var prefix = $"{record.Name}:{{";
+        return commit.Writes.Keys.Any(key => key.StartsWith(prefix, StringComparison.Ordinal));
+    }
+
+    private bool PublishesEvent(Commit commit, Type type)
+    {
+        if (events.Find(type) is not { } eventType)
+        {
+            return false;
+        }
+
+        return commit.Changes.Any(change => IsEventOfType(change, eventType));
+    }
+
+    private void Apply(Commit commit)
+    {
+        state.Publishers.Add(events);
+        foreach (var change in commit.Writes.Values.Concat(commit.Changes))
+        {
+            Apply(change);
+        }
+    }
 
     private void Apply(Change change)
     {
@@ -108,7 +229,8 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
                 StreamOf(append).Append(append.Key, Pairs(append.Fields));
                 break;
             case Change.Schedule timer:
-                StreamOf(timer).Schedule(timer.Timer, state.Now + timer.Delay ?? timer.DueAt, timer.Key, Pairs(timer.Fields));
+                var dueAt = state.Now + timer.Delay ?? timer.DueAt;
+                StreamOf(timer).Schedule(timer.Timer, dueAt, timer.Key, Pairs(timer.Fields));
                 break;
             case Change.Unschedule timer:
                 StreamOf(timer).Unschedule(timer.Timer);
@@ -121,7 +243,7 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
                 state.Indexes.GetValueOrDefault(index.Key)?.Remove(index.Id);
                 break;
             case Change.Send send:
-                state.Subscriptions.ForEach(subscription => subscription.Offer(send.Channel, send.Payload));
+                state.Send(send.Channel, send.Payload);
                 break;
             default:
                 throw new NotSupportedException($"The change {change.GetType().Name} is not supported in memory.");
@@ -129,7 +251,8 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     }
 
     private StoredStream StreamOf(Change change)
-        => state.StreamOf(events.Streams.First(stream => stream.Parts.Any(part => part.Key == change.Key)).Name);
-
-    private static NameValueEntry[] Pairs(RedisValue[] fields) => [.. fields.Chunk(2).Select(pair => new NameValueEntry(pair[0], pair[1]))];
+    {
+        var stream = events.Streams.First(stream => stream.Parts.Any(part => part.Key == change.Key));
+        return state.StreamOf(stream.Name);
+    }
 }

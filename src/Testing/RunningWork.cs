@@ -15,13 +15,28 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
     public bool IsAsleep => _delays.Exists(sleep => !sleep.Delay.IsCompleted && sleep.End > state.Now);
 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines => IsAsleep
-        ? _delays.Select(sleep => sleep.End).Append(_timeoutAt).Where(at => at > state.Now)
-        : [];
-
-    public void Sleep(Task delay, DateTimeOffset end) => state.Change(() =>
+    public IEnumerable<DateTimeOffset> Deadlines
     {
-        _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
-        _delays.Add((delay, end));
-    });
+        get
+        {
+            if (!IsAsleep)
+            {
+                return [];
+            }
+
+            return _delays
+                .Select(sleep => sleep.End)
+                .Append(_timeoutAt)
+                .Where(deadline => deadline > state.Now);
+        }
+    }
+
+    public void Sleep(Task delay, DateTimeOffset end)
+    {
+        state.Change(() =>
+        {
+            _delays.RemoveAll(sleep => sleep.Delay.IsCompleted);
+            _delays.Add((delay, end));
+        });
+    }
 }

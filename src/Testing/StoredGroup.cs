@@ -85,15 +85,18 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         get
         {
-            var ofHandlers = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
+            var handlerDeadlines = Consumers
+                .SelectMany(consumer => consumer.Running)
+                .SelectMany(work => work.Deadlines);
             if (!HasReader || IsPaused)
             {
-                return ofHandlers;
+                return handlerDeadlines;
             }
 
-            var waits = Open.SelectMany(
-                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) });
-            return ofHandlers.Concat(waits.Where(at => at > state.Now));
+            var waits = Open
+                .SelectMany(open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.Entry.FairnessKey) })
+                .Where(deadline => deadline > state.Now);
+            return handlerDeadlines.Concat(waits);
         }
     }
 
@@ -111,25 +114,54 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
+    /// <summary>Ends a hold. If the group was paused, also makes all its retries due.</summary>
+    public void Resume()
+    {
+        HeldUntil = default;
+        if (!IsPaused)
+        {
+            return;
+        }
+
+        IsPaused = false;
+        foreach (var open in Open.Where(open => open.IsPending))
+        {
+            open.RetryAt = default;
+        }
+    }
+
     public void Add(StoredEntry entry)
     {
-        if ((entry.OnlyFor ?? name) == name)
+        if (entry.OnlyFor is null || entry.OnlyFor == name)
         {
-            Open.Add(new(entry, Epoch));
+            Open.Add(new OpenEntry(entry, Epoch));
         }
     }
 
     public void StartAt(StartPosition from)
     {
         Open.Clear();
-        stream.Entries.FindAll(entry => from != StartPosition.End
-            && StreamEntryId.Parse(entry.Id).CompareTo(StreamEntryId.Parse(from.AfterId)) > 0).ForEach(Add);
+        if (from == StartPosition.End)
+        {
+            return;
+        }
+
+        var after = StreamEntryId.Parse(from.AfterId);
+        foreach (var entry in stream.Entries)
+        {
+            if (StreamEntryId.Parse(entry.Id).CompareTo(after) > 0)
+            {
+                Add(entry);
+            }
+        }
     }
 
     /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
     public bool Handles(StoredEntry entry)
-        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
+    {
+        return Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
             || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
+    }
 
     public void StartDueWork()
     {
@@ -145,20 +177,29 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
 
         Read();
-        var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
-            .GroupBy(open => (open.Reader!, open.Entry.Key));
+        var backlogs = Open
+            .Where(open => open.Reader is { IsReading: true })
+            .OrderBy(open => open.ReadNumber)
+            .GroupBy(open => (Reader: open.Reader!, open.Entry.Key));
+
         // Production has no order between backlogs. The newest goes first, so that a program that relies on such an order fails.
         foreach (var backlog in backlogs.Reverse())
         {
-            Start(backlog.Key.Item1, backlog);
+            Start(backlog.Key.Reader, backlog);
         }
     }
 
     private void Start(MemoryConsumer reader, IEnumerable<OpenEntry> backlog)
     {
         HashSet<string> keysInUse = [];
-        foreach (var open in backlog.TakeWhile(_ => reader.HasRoom(Consumers.Sum(consumer => consumer.Running.Count))))
+        foreach (var open in backlog)
         {
+            var running = Consumers.Sum(consumer => consumer.Running.Count);
+            if (!reader.HasRoom(running))
+            {
+                return;
+            }
+
             var hasTurn = reader.OrderingKeyOf(open) is not { } key || keysInUse.Add(key);
             if (!hasTurn || open.IsRunning || open.RetryAt > state.Now)
             {
@@ -178,9 +219,13 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     /// <summary>Returns the entries for a batch handler. As in production, those with the same key follow each other.</summary>
     private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
-        => [.. backlog.GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
+    {
+        return backlog
+            .GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
             .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
-            .Take(reader.Options.MaxBatchedEvents)];
+            .Take(reader.Options.MaxBatchedEvents)
+            .ToList();
+    }
 
     /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
     private void Read()
@@ -194,18 +239,31 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
         {
-            // A partition changes its reader only when that reader has no entries left.
-            var holder = backlogs.Find(
-                backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
-            var candidates = holder is null ? readers.Select(
-                (_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
-            if (candidates.FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom) is { } next)
+            var next = CandidatesFor(open).FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom);
+            if (next is null)
             {
-                open.Reader = next;
-                open.ReadNumber = ++_reads;
-                open.OrderingKey = null;
-                BacklogOf(next, open).Count++;
+                continue;
             }
+
+            _reads++;
+            open.Reader = next;
+            open.ReadNumber = _reads;
+            open.OrderingKey = null;
+            BacklogOf(next, open).Count++;
+        }
+
+        IEnumerable<MemoryConsumer> CandidatesFor(OpenEntry open)
+        {
+            // A partition changes its reader only when that reader has no entries left.
+            var current = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned);
+            if (current is not null)
+            {
+                return [current.Reader];
+            }
+
+            // Otherwise, the readers take turns.
+            var first = (int)(_reads % readers.Count);
+            return readers.Skip(first).Concat(readers.Take(first));
         }
 
         Backlog BacklogOf(MemoryConsumer reader, OpenEntry open)

@@ -15,6 +15,12 @@ internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Field
     public string FairnessKey { get; } = StreamFields.Find(Fields, StreamFields.RawFairnessKey).ToString();
 }
 
+/// <summary>A scheduled event. The key is that of its partition.</summary>
+internal sealed record StoredTimer(string Name, DateTimeOffset DueAt, string Key, NameValueEntry[] Fields);
+
+/// <summary>A dead letter, and the entry from which it was made.</summary>
+internal sealed record StoredDeadLetter(DeadLetter Letter, StoredEntry Entry);
+
 /// <summary>A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.</summary>
 internal sealed class StoredStream(MemoryState state, string name)
 {
@@ -25,19 +31,32 @@ internal sealed class StoredStream(MemoryState state, string name)
     public List<StoredEntry> Entries { get; } = [];
 
     /// <summary>Gets the timers, ordered by time and then, as in Redis, by name.</summary>
-    public List<(string Name, DateTimeOffset DueAt, string Key, NameValueEntry[] Fields)> Timers { get; } = [];
+    public List<StoredTimer> Timers { get; } = [];
 
     public SortedDictionary<string, StoredGroup> Groups { get; } = new(StringComparer.Ordinal);
 
     /// <summary>Gets the epoch of each group that was restarted or deleted.</summary>
     public Dictionary<string, long> Epochs { get; } = [];
 
-    public List<(DeadLetter Letter, StoredEntry Entry)> DeadLetters { get; } = [];
+    public List<StoredDeadLetter> DeadLetters { get; } = [];
 
-    public IEnumerable<string> Busy => Groups.Values.Where(group => group.IsBusy).Select(group => $"the group {group.Name} of {name}");
+    public IEnumerable<string> Busy => Groups.Values
+        .Where(group => group.IsBusy)
+        .Select(group => $"the group {group.Name} of {name}");
 
     public IEnumerable<DateTimeOffset> Deadlines
-        => Groups.Values.SelectMany(group => group.Deadlines).Concat(Timers.Take(FiresTimers ? 1 : 0).Select(timer => timer.DueAt));
+    {
+        get
+        {
+            var deadlines = Groups.Values.SelectMany(group => group.Deadlines);
+            if (FiresTimers && Timers.Count > 0)
+            {
+                return deadlines.Append(Timers[0].DueAt);
+            }
+
+            return deadlines;
+        }
+    }
 
     // In production, the consumers publish the due events, even if their group is paused.
     private bool FiresTimers => Groups.Values.Any(group => group.HasReader);
@@ -45,11 +64,14 @@ internal sealed class StoredStream(MemoryState state, string name)
     /// <summary>Returns an id that is higher than those of all earlier dead letters.</summary>
     public string NextDeadLetterId() => NextId("dead");
 
+    public StoredDeadLetter? FindDeadLetter(string id) => DeadLetters.Find(dead => dead.Letter.Id == id);
+
     public string Append(string key, NameValueEntry[] fields, string? onlyFor = null)
     {
-        Entries.Add(new(NextId(key), key, fields, onlyFor));
-        Deliver(Entries[^1]);
-        return Entries[^1].Id;
+        var entry = new StoredEntry(NextId(key), key, fields, onlyFor);
+        Entries.Add(entry);
+        Deliver(entry);
+        return entry.Id;
     }
 
     public void Deliver(StoredEntry entry)
@@ -63,9 +85,18 @@ internal sealed class StoredStream(MemoryState state, string name)
     public void Schedule(string timer, DateTimeOffset dueAt, string key, NameValueEntry[] fields)
     {
         Unschedule(timer);
-        var previous = Timers.FindLastIndex(
-            other => other.DueAt < dueAt || (other.DueAt == dueAt && string.CompareOrdinal(other.Name, timer) < 0));
-        Timers.Insert(previous + 1, (timer, dueAt, key, fields));
+        var previous = Timers.FindLastIndex(FiresEarlier);
+        Timers.Insert(previous + 1, new StoredTimer(timer, dueAt, key, fields));
+
+        bool FiresEarlier(StoredTimer other)
+        {
+            if (other.DueAt != dueAt)
+            {
+                return other.DueAt < dueAt;
+            }
+
+            return string.CompareOrdinal(other.Name, timer) < 0;
+        }
     }
 
     public void Unschedule(string timer) => Timers.RemoveAll(other => other.Name == timer);
@@ -74,12 +105,15 @@ internal sealed class StoredStream(MemoryState state, string name)
     public bool CreateGroup(string group, StartPosition from)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(group);
-        var isNew = Groups.TryAdd(group, new StoredGroup(state, this, group));
-        if (isNew)
+        if (Groups.ContainsKey(group))
         {
-            Groups[group].StartAt(from);
+            return false;
         }
-        return isNew;
+
+        var created = new StoredGroup(state, this, group);
+        Groups.Add(group, created);
+        created.StartAt(from);
+        return true;
     }
 
     public void StartDueWork()
