@@ -12,6 +12,7 @@ internal sealed class ParcelHandler(CountdownEvent parcelsLeft) : IEventHandler<
             Console.WriteLine("Kiel failed.");
             throw new InvalidOperationException("The lorry broke down.");
         }
+
         Console.WriteLine($"Handled {message.Town}, delivery {context.DeliveryCount}.");
         parcelsLeft.Signal();
         return Task.CompletedTask;

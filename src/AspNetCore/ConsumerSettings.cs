@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Binds the options of a consumer group to the section <c>Consumer</c>, and then to <c>Consumer:GROUP</c>. <c>Consumer:Name</c> is the
-/// name of this instance.
+/// Binds the options of a consumer group to the section <c>Consumer</c>, and then to <c>Consumer:GROUP</c>.
+/// <c>Consumer:Name</c> is the name of this instance.
 /// </summary>
 internal sealed class ConsumerSettings(IConfiguration configuration) : IPostConfigureOptions<ConsumerGroupOptions>
 {

@@ -19,49 +19,56 @@ public static class RedisClientBuilderExtensions
     private const string Ready = "ready";
 
     /// <summary>
-    /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordinationCore"/> to a host, together with
-    /// health checks, traces and metrics. The host starts even if Redis is unavailable.
+    /// Adds the services of <see cref="RedisCoordinationServiceCollectionExtensions.AddRedisCoordinationCore"/> to a
+    /// host, together with health checks, traces and metrics. The host starts even if Redis is unavailable.
     /// </summary>
     /// <remarks>
     /// <para>These health checks have the tag <c>ready</c>:</para>
     /// <list type="bullet">
     /// <item>
-    /// <c>redis</c> is unhealthy if no primary responds. With Sentinel, <c>redis</c> is degraded if there is no replica or no quorum
-    /// of Sentinels. With a Redis Cluster, <c>redis</c> is degraded if only some shards respond, if a shard has no replica, or while a
-    /// slot moves key by key.
+    /// <c>redis</c> is unhealthy if no primary responds. With Sentinel, <c>redis</c> is degraded if there is no replica
+    /// or no quorum of Sentinels. With a Redis Cluster, <c>redis</c> is degraded if only some shards respond, if a
+    /// shard has no replica, or while a slot moves key by key.
     /// </item>
     /// <item>
-    /// <c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>, and unhealthy if the library
-    /// does not support it.
+    /// <c>redis-server</c> is degraded if a primary exceeds one of the <see cref="ServerHealthOptions"/>, and unhealthy
+    /// if the library does not support it.
     /// </item>
-    /// <item><c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.</item>
     /// <item>
-    /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck or has just failed.
+    /// <c>consumers</c> is degraded if a consumer group exceeds one of the <see cref="ConsumerHealthOptions"/>.
+    /// </item>
+    /// <item>
+    /// <c>jobs</c> is degraded if a recurring job is overdue, stuck, skipped or given up, or a leader service is stuck
+    /// or has just failed.
     /// </item>
     /// </list>
     /// <para>In a standby region (package AspireRedis.Regions), all of them are healthy.</para>
     /// <para>
-    /// The configuration overrides options that are set in code: the section <c>Redis</c> for <see cref="RedisCoordinationOptions"/>, and
-    /// <c>Consumer</c> and <c>Consumer:GROUP</c> for <see cref="ConsumerGroupOptions"/>.
+    /// The configuration overrides options that are set in code: the section <c>Redis</c> for
+    /// <see cref="RedisCoordinationOptions"/>, and <c>Consumer</c> and <c>Consumer:GROUP</c> for
+    /// <see cref="ConsumerGroupOptions"/>.
     /// </para>
     /// <para>
-    /// To use several deployments, call this method once for each. From the second deployment on, the services are keyed services, with the
-    /// connection name as the key. The names of their health checks end with the connection name, such as <c>redis:other</c>.
+    /// To use several deployments, call this method once for each. From the second deployment on, the services are
+    /// keyed services, with the connection name as the key. The names of their health checks end with the connection
+    /// name, such as <c>redis:other</c>.
     /// </para>
     /// </remarks>
     /// <param name="builder">The host builder.</param>
     /// <param name="connectionName">
-    /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string is missing. A Redis
-    /// Cluster is detected. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that Sentinels report
-    /// to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this setting's name, use capital letters,
-    /// and underscores instead of hyphens. The AppHost provides the setting if Redis runs in containers.
+    /// The name of the connection string in <c>ConnectionStrings</c>. The host fails to start if the connection string
+    /// is missing. A Redis Cluster is detected. The optional setting <c>NAME_ENDPOINTMAP</c> maps addresses that
+    /// Sentinels report to addresses that this process can reach: <c>10.0.0.10:6379=127.0.0.1:31001,...</c>. In this
+    /// setting's name, use capital letters, and underscores instead of hyphens. The AppHost provides the setting if
+    /// Redis runs in containers.
     /// </param>
     /// <param name="configureSettings">
-    /// Turns off health checks, traces or metrics; null to use only the section <c>Redis</c>. The callback overrides that section.
+    /// Turns off health checks, traces or metrics; null to use only the section <c>Redis</c>. The callback overrides
+    /// that section.
     /// </param>
     /// <param name="configureOptions">
-    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client connects to the same
-    /// servers, the options start as a copy of that client's options.
+    /// Changes the connection options, for example to sign in with a token; null for none. If Aspire's Redis client
+    /// connects to the same servers, the options start as a copy of that client's options.
     /// </param>
     /// <returns>A builder that adds handlers and settings.</returns>
     public static RedisCoordinationBuilder AddRedisCoordination(
@@ -77,22 +84,19 @@ public static class RedisClientBuilderExtensions
             return builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         }
 
-        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, builder.Configuration.GetSection("Redis").Bind);
+        var section = builder.Configuration.GetSection("Redis");
+        builder.Services.PostConfigure<RedisCoordinationOptions>(connectionName, section.Bind);
         var redis = builder.Services.AddRedisCoordinationCore(connectionName, configureOptions);
         if (names.Count == 0)
         {
             IdempotentRequest.AddTo(redis);
-            builder.Services.AddSingleton<HealthProbe>(provider => ActivatorUtilities.CreateInstance<HealthCheckRunner>(provider).RunAsync);
+            builder.Services.AddSingleton(CreateHealthProbe);
         }
 
-        builder.Services.TryAddEnumerable(ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
-        builder.Services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
-        builder.Services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
-        builder.Services.AddOptions<ServerHealthOptions>().BindConfiguration("Redis:Health")
-            .Validate(o => o.MaxMemory is > 0 and <= 1, "Redis:Health:MaxMemory must be greater than 0 and at most 1.").ValidateOnStart();
+        BindOptions(builder.Services);
 
         var settings = new RedisCoordinationSettings();
-        builder.Configuration.GetSection("Redis").Bind(settings);
+        section.Bind(settings);
         configureSettings?.Invoke(settings);
         AddTelemetry(builder.Services, settings);
         if (!settings.DisableHealthChecks)
@@ -101,6 +105,26 @@ public static class RedisClientBuilderExtensions
         }
 
         return redis;
+    }
+
+    private static HealthProbe CreateHealthProbe(IServiceProvider provider)
+    {
+        var runner = ActivatorUtilities.CreateInstance<HealthCheckRunner>(provider);
+        return runner.RunAsync;
+    }
+
+    private static void BindOptions(IServiceCollection services)
+    {
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IPostConfigureOptions<ConsumerGroupOptions>, ConsumerSettings>());
+        services.AddOptions<DurableWriterOptions>().BindConfiguration("Redis:DurableWriter");
+        services.AddOptions<ConsumerHealthOptions>().BindConfiguration("Consumer:Health");
+        services.AddOptions<ServerHealthOptions>()
+            .BindConfiguration("Redis:Health")
+            .Validate(
+                options => options.MaxMemory is > 0 and <= 1,
+                "Redis:Health:MaxMemory must be greater than 0 and at most 1.")
+            .ValidateOnStart();
     }
 
     // This has no effect unless the application adds OpenTelemetry tracing and metrics.

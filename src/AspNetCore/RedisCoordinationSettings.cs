@@ -1,7 +1,8 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Selects what <c>AddRedisCoordination</c> adds to a host. The configuration section is <c>Redis</c>. Not safe for concurrent use.
+/// Selects what <c>AddRedisCoordination</c> adds to a host. The configuration section is <c>Redis</c>. Not safe for
+/// concurrent use.
 /// </summary>
 public sealed class RedisCoordinationSettings
 {
@@ -9,14 +10,14 @@ public sealed class RedisCoordinationSettings
     public bool DisableHealthChecks { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the library's spans are left out of OpenTelemetry. With several deployments, this must be
-    /// set for all of them. Default false.
+    /// Gets or sets a value indicating whether the library's spans are left out of OpenTelemetry. With several
+    /// deployments, this must be set for all of them. Default false.
     /// </summary>
     public bool DisableTracing { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the library's metrics are left out of OpenTelemetry. With several deployments, this must be
-    /// set for all of them. Default false.
+    /// Gets or sets a value indicating whether the library's metrics are left out of OpenTelemetry. With several
+    /// deployments, this must be set for all of them. Default false.
     /// </summary>
     public bool DisableMetrics { get; set; }
 }

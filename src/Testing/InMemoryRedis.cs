@@ -3,7 +3,9 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Keeps the data of one deployment in memory. A test uses it to wait for work, to read events, and to provoke faults.</summary>
+/// <summary>
+/// Keeps the data of one deployment in memory. A test uses it to wait for work, to read events, and to provoke faults.
+/// </summary>
 /// <remarks>Add it to a host with <c>UseInMemoryRedis</c>; see docs/testing.md. Safe for concurrent use.</remarks>
 public sealed class InMemoryRedis
 {
@@ -18,45 +20,68 @@ public sealed class InMemoryRedis
     /// <summary>Gets the clock.</summary>
     public TimeProvider Clock => State.Clock;
 
-    /// <summary>Gets or sets the maximum real time that <see cref="WaitUntilIdleAsync"/> waits. The default is 30 s.</summary>
+    /// <summary>
+    /// Gets or sets the maximum real time that <see cref="WaitUntilIdleAsync"/> waits. The default is 30 s.
+    /// </summary>
     public TimeSpan IdleTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Gets or sets a value indicating whether each handled event is delivered once more, as if the process had crashed before it
-    /// acknowledged the event. The default is false.
+    /// Gets or sets a value indicating whether each handled event is delivered once more, as if the process had crashed
+    /// before it acknowledged the event. The default is false.
     /// </summary>
-    public bool DeliverEventsTwice { get => State.DeliverEventsTwice; set => State.DeliverEventsTwice = value; }
+    public bool DeliverEventsTwice
+    {
+        get => State.DeliverEventsTwice;
+        set => State.DeliverEventsTwice = value;
+    }
 
     /// <summary>
-    /// Gets or sets the time after which <see cref="DeliverEventsTwice"/> repeats an event. Later events are handled in the meantime. The
-    /// default is zero, which repeats the event at once.
+    /// Gets or sets the time after which <see cref="DeliverEventsTwice"/> repeats an event. Later events are handled in
+    /// the meantime. The default is zero, which repeats the event at once.
     /// </summary>
-    public TimeSpan DuplicateDelay { get => State.DuplicateDelay; set => State.DuplicateDelay = value; }
+    public TimeSpan DuplicateDelay
+    {
+        get => State.DuplicateDelay;
+        set => State.DuplicateDelay = value;
+    }
 
     /// <summary>
-    /// Gets or sets a value indicating whether an event's handler fails once after each of its transactions. The default is false.
+    /// Gets or sets a value indicating whether an event's handler fails once after each of its transactions. The
+    /// default is false.
     /// </summary>
     /// <remarks>
-    /// The transaction commits, and then throws a <see cref="RedisOutcomeUnknownException"/>. The retry starts at once, and gets one write
-    /// further. The library's own writes count too, so do not rely on the number of attempts.
+    /// The transaction commits, and then throws a <see cref="RedisOutcomeUnknownException"/>. The retry starts at once,
+    /// and gets one write further. The library's own writes count too, so do not rely on the number of attempts.
     /// </remarks>
-    public bool FailAfterEachWrite { get => State.FailAfterEachWrite; set => State.FailAfterEachWrite = value; }
+    public bool FailAfterEachWrite
+    {
+        get => State.FailAfterEachWrite;
+        set => State.FailAfterEachWrite = value;
+    }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a conflict. The default
-    /// is false.
+    /// Gets or sets a value indicating whether the first run of each transaction's function is discarded, as after a
+    /// conflict. The default is false.
     /// </summary>
-    public bool RunTransactionsTwice { get => State.RunTransactionsTwice; set => State.RunTransactionsTwice = value; }
+    public bool RunTransactionsTwice
+    {
+        get => State.RunTransactionsTwice;
+        set => State.RunTransactionsTwice = value;
+    }
 
     internal MemoryState State { get; }
 
-    /// <summary>Waits until all due events, channel messages and jobs have been handled, including those that they cause.</summary>
+    /// <summary>
+    /// Waits until all due events, channel messages and jobs have been handled, including those that they cause.
+    /// </summary>
     /// <remarks>
-    /// Does not wait for timers and retries that are due later, handlers that sleep on a <see cref="TestClock"/>, paused groups, leader
-    /// services, or HTTP requests.
+    /// Does not wait for timers and retries that are due later, handlers that sleep on a <see cref="TestClock"/>,
+    /// paused groups, leader services, or HTTP requests.
     /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <exception cref="TimeoutException">Work was still running after <see cref="IdleTimeout"/>. The message names it.</exception>
+    /// <exception cref="TimeoutException">
+    /// Work was still running after <see cref="IdleTimeout"/>. The message names it.
+    /// </exception>
     public async Task WaitUntilIdleAsync(CancellationToken cancellationToken = default)
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -89,8 +114,12 @@ public sealed class InMemoryRedis
         }
     }
 
-    /// <summary>Advances the fake clock. Stops at each timer, retry and job on the way, and waits until its work is done.</summary>
-    /// <remarks>To skip time instead, as in an outage, advance the clock yourself and call <see cref="WaitUntilIdleAsync"/>.</remarks>
+    /// <summary>
+    /// Advances the fake clock. Stops at each timer, retry and job on the way, and waits until its work is done.
+    /// </summary>
+    /// <remarks>
+    /// To skip time instead, as in an outage, advance the clock yourself and call <see cref="WaitUntilIdleAsync"/>.
+    /// </remarks>
     /// <param name="period">The time that passes.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="ArgumentOutOfRangeException">The period is negative.</exception>
@@ -116,7 +145,9 @@ public sealed class InMemoryRedis
         }
     }
 
-    /// <summary>Returns the events of a type that have been published so far, oldest first. Timers count when they have fired.</summary>
+    /// <summary>
+    /// Returns the events of a type that have been published so far, oldest first. Timers count when they have fired.
+    /// </summary>
     public IReadOnlyList<T> Published<T>()
         where T : class
     {
@@ -132,7 +163,10 @@ public sealed class InMemoryRedis
             .ToList());
     }
 
-    /// <summary>Delivers published events to all groups again, with their original ids. This simulates duplicates that come late.</summary>
+    /// <summary>
+    /// Delivers published events to all groups again, with their original ids. This simulates duplicates that come
+    /// late.
+    /// </summary>
     /// <param name="predicate">Selects the events; null for all events of the type.</param>
     /// <returns>The number of selected events.</returns>
     public int Redeliver<T>(Func<T, bool>? predicate = null)
@@ -155,8 +189,8 @@ public sealed class InMemoryRedis
     }
 
     /// <summary>
-    /// Loses the reply to the next commit that writes a record, or publishes or schedules an event, of a type. The commit takes effect, but
-    /// its caller gets a <see cref="RedisOutcomeUnknownException"/>.
+    /// Loses the reply to the next commit that writes a record, or publishes or schedules an event, of a type. The
+    /// commit takes effect, but its caller gets a <see cref="RedisOutcomeUnknownException"/>.
     /// </summary>
     public void LoseNextReply<T>()
         where T : class
@@ -164,8 +198,12 @@ public sealed class InMemoryRedis
         State.Change(() => State.RepliesToLose.Add(typeof(T)));
     }
 
-    /// <summary>Takes leases from their holders, as if they had expired during a pause. The next waiters get them.</summary>
-    /// <param name="prefix">The name of a lease, or its beginning. Leader services use <c>leader:</c>, and jobs use <c>job:</c>.</param>
+    /// <summary>
+    /// Takes leases from their holders, as if they had expired during a pause. The next waiters get them.
+    /// </summary>
+    /// <param name="prefix">
+    /// The name of a lease, or its beginning. Leader services use <c>leader:</c>, and jobs use <c>job:</c>.
+    /// </param>
     /// <exception cref="InvalidOperationException">No such lease is held.</exception>
     public void LoseLeases(string prefix)
     {

@@ -10,10 +10,12 @@ namespace AspireRedis.Testing;
 /// <summary>Provides extension methods that replace Redis in a test's host.</summary>
 public static class InMemoryRedisServiceCollectionExtensions
 {
-    /// <summary>Replaces each deployment with an empty <see cref="InMemoryRedis"/> that follows the application's clock.</summary>
+    /// <summary>
+    /// Replaces each deployment with an empty <see cref="InMemoryRedis"/> that follows the application's clock.
+    /// </summary>
     /// <remarks>
-    /// The host then needs no connection string. Get the <see cref="InMemoryRedis"/> from its services. If there are several deployments,
-    /// use the connection name as the service key.
+    /// The host then needs no connection string. Get the <see cref="InMemoryRedis"/> from its services. If there are
+    /// several deployments, use the connection name as the service key.
     /// </remarks>
     /// <param name="services">The service collection.</param>
     /// <exception cref="InvalidOperationException"><c>AddRedisCoordination</c> has not been called yet.</exception>
@@ -23,18 +25,26 @@ public static class InMemoryRedisServiceCollectionExtensions
         {
             Replace(services, name, provider => new InMemoryRedis(provider.GetRequiredService<TimeProvider>()));
         }
+
         return services;
     }
 
     /// <summary>
-    /// Replaces one deployment with an <see cref="InMemoryRedis"/> that several hosts can share. Its clock becomes the application's
-    /// <see cref="TimeProvider"/>.
+    /// Replaces one deployment with an <see cref="InMemoryRedis"/> that several hosts can share. Its clock becomes the
+    /// application's <see cref="TimeProvider"/>.
     /// </summary>
     /// <param name="services">The service collection.</param>
     /// <param name="redis">The replacement.</param>
-    /// <param name="connectionName">The name that was passed to <c>AddRedisCoordination</c>; null for the first deployment.</param>
-    /// <exception cref="InvalidOperationException"><c>AddRedisCoordination</c> has not been called for the deployment yet.</exception>
-    public static IServiceCollection UseInMemoryRedis(this IServiceCollection services, InMemoryRedis redis, string? connectionName = null)
+    /// <param name="connectionName">
+    /// The name that was passed to <c>AddRedisCoordination</c>; null for the first deployment.
+    /// </param>
+    /// <exception cref="InvalidOperationException">
+    /// <c>AddRedisCoordination</c> has not been called for the deployment yet.
+    /// </exception>
+    public static IServiceCollection UseInMemoryRedis(
+        this IServiceCollection services,
+        InMemoryRedis redis,
+        string? connectionName = null)
     {
         ArgumentNullException.ThrowIfNull(redis);
         var names = NamesIn(services);

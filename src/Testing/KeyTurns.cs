@@ -1,6 +1,8 @@
 namespace AspireRedis.Testing;
 
-/// <summary>Serves the fairness keys of a group in turns. Use it only under the lock of <see cref="MemoryState"/>.</summary>
+/// <summary>
+/// Serves the fairness keys of a group in turns. Use it only under the lock of <see cref="MemoryState"/>.
+/// </summary>
 /// <remarks>It follows the rules of <c>take-turns.lua</c>, by the clock of the test.</remarks>
 internal sealed class KeyTurns(MemoryState state)
 {

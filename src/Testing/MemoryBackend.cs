@@ -41,17 +41,23 @@ internal sealed class MemoryBackend(
     public IChannels Channels { get; } = new MemoryChannels(state, types.Channels, loggers.CreateLogger<RedisChannels>());
 
     public IConsumerGroups CreateConsumerGroups(EventTypes events, IMarkStore marks)
-        => new MemoryConsumerGroups(state, events, marks);
+    {
+        return new MemoryConsumerGroups(state, events, marks);
+    }
 
     public IDeadLetters CreateDeadLetters(EventTypes events, IMarkStore marks)
-        => new MemoryDeadLetters(state, events, marks);
+    {
+        return new MemoryDeadLetters(state, events, marks);
+    }
 
     public IConsumer CreateConsumer(
         EventStream stream,
         EventRoute[] routes,
         ConsumerGroupOptions options,
         IMarkStore marks)
-        => new MemoryConsumer(state, host(), stream, routes, options, marks, loggers.CreateLogger<ConsumerGroup>());
+    {
+        return new MemoryConsumer(state, host(), stream, routes, options, marks, loggers.CreateLogger<ConsumerGroup>());
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -19,7 +19,9 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
         return Task.CompletedTask;
     }
 
-    public Task<IAsyncDisposable> SubscribeAsync<T>(IChannelHandler<T> handler, CancellationToken cancellationToken = default)
+    public Task<IAsyncDisposable> SubscribeAsync<T>(
+        IChannelHandler<T> handler,
+        CancellationToken cancellationToken = default)
         where T : class
     {
         ArgumentNullException.ThrowIfNull(handler);
@@ -42,8 +44,12 @@ internal sealed class MemoryChannels(MemoryState state, ChannelTypes types, ILog
 /// <summary>Calls one handler with one message at a time.</summary>
 [SuppressMessage("Usage", "CA2213", Justification = "A stuck handler may outlive the subscription.")]
 internal sealed class MemorySubscription(
-    MemoryState state, ChannelType type, Func<object, CancellationToken, Task> handleAsync,
-    Func<ChannelGap, CancellationToken, Task> handleGapAsync, ILogger logger) : IAsyncDisposable
+    MemoryState state,
+    ChannelType type,
+    Func<object, CancellationToken, Task> handleAsync,
+    Func<ChannelGap, CancellationToken, Task> handleGapAsync,
+    ILogger logger)
+    : IAsyncDisposable
 {
     private readonly CancellationTokenSource _ended = new();
     private readonly ChannelBuffer _buffer = new(type.Capacity);
@@ -62,6 +68,7 @@ internal sealed class MemorySubscription(
         {
             return;
         }
+
         _buffer.Add(payload);
         if (_work is null)
         {
@@ -114,6 +121,7 @@ internal sealed class MemorySubscription(
         {
             _work = null;
         }
+
         return _work is not null;
     }
 }

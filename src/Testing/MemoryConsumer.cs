@@ -63,21 +63,40 @@ internal sealed class MemoryConsumer(
             IsReading = false;
             return Task.WhenAll(_running.Where(call => !call.Key.IsAsleep).Select(call => call.Value));
         });
+
         // This wait uses the real clock, because no test advances its fake clock while it disposes a host.
-        await running.WaitAsync(
-            options.DrainTimeout, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await running
+            .WaitAsync(options.DrainTimeout, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _drained.CancelAsync().ConfigureAwait(false);
         state.Change(Leave);
     }
 
     public bool HasRoom(int runningInGroup)
-        => _running.Count < options.MaxConcurrency && !(runningInGroup >= options.MaxGroupConcurrency);
+    {
+        if (runningInGroup >= options.MaxGroupConcurrency)
+        {
+            return false;
+        }
+
+        return _running.Count < options.MaxConcurrency;
+    }
 
     public EventRoute? RouteOf(StoredEntry entry) => Array.Find(routes, route => route.EventName == entry.EventName);
 
-    /// <summary>Returns the route of an entry that may join a batch, which only a first delivery may; otherwise, null.</summary>
+    /// <summary>
+    /// Returns the route of an entry that may join a batch, which only a first delivery may; otherwise, null.
+    /// </summary>
     public EventRoute? BatchRouteOf(OpenEntry open)
-        => open is { IsRepeated: false, WasHandled: false } && RouteOf(open.Entry) is { IsBatched: true } route ? route : null;
+    {
+        if (open.IsRepeated || open.WasHandled)
+        {
+            return null;
+        }
+
+        var route = RouteOf(open.Entry);
+        return route is { IsBatched: true } ? route : null;
+    }
 
     public string? OrderingKeyOf(OpenEntry open)
     {
@@ -108,7 +127,9 @@ internal sealed class MemoryConsumer(
             {
                 _running.Remove(work);
                 open.IsRunning = false;
-                // The duplicate of DeliverEventsTwice must reach the handler, so that a test sees its effects outside Redis twice.
+
+                // The duplicate of DeliverEventsTwice must reach the handler, so that a test sees its effects outside
+                // Redis twice.
                 open.IsRepeated = failure is not null;
                 if (isSkipped || IsFinished(open, failure))
                 {
@@ -162,7 +183,9 @@ internal sealed class MemoryConsumer(
         }
     }
 
-    /// <summary>Leaves the unfinished entries to the other instances, which do not know when their retries are due.</summary>
+    /// <summary>
+    /// Leaves the unfinished entries to the other instances, which do not know when their retries are due.
+    /// </summary>
     private void Leave()
     {
         if (!Stored.Groups.TryGetValue(options.Group, out var group))
@@ -183,7 +206,9 @@ internal sealed class MemoryConsumer(
         }
     }
 
-    /// <summary>Calls the handler or, if the group has given up, the give-up handler. Returns its exception; null after success.</summary>
+    /// <summary>
+    /// Calls the handler or, if the group has given up, the give-up handler. Returns its exception; null after success.
+    /// </summary>
     private async Task<Exception?> TryCallAsync(OpenEntry open)
     {
         var entry = open.Entry;
@@ -201,8 +226,13 @@ internal sealed class MemoryConsumer(
             var route = RouteOf(entry)
                 ?? throw new StreamDecodeException(
                     $"unknown event type '{entry.EventName}'") { IsNewerVersion = stream.IsShared };
-            // This throws if the ordering key could not be determined.
-            _ = open.GivenUp is null ? open.OrderingKey!.Value : null;
+
+            if (open.GivenUp is null)
+            {
+                // This throws if the ordering key could not be determined.
+                _ = open.OrderingKey!.Value;
+            }
+
             using var delivery = new Delivery(marks, stream.Name, entry.EventName, context, options, logger)
             {
                 Event = route.Decode(entry.Fields),
@@ -232,6 +262,7 @@ internal sealed class MemoryConsumer(
         try
         {
             var route = RouteOf(batch[0].Entry)!;
+
             // This throws if an ordering key could not be determined.
             batch.ForEach(open => _ = open.OrderingKey!.Value);
             var deliveries = batch.ConvertAll(
@@ -257,7 +288,9 @@ internal sealed class MemoryConsumer(
     }
 
     private Task CallAsync(Func<Delivery, CancellationToken, Task> handlerAsync, Delivery delivery)
-        => delivery.CallAsync(handlerAsync, state.Clock, onOverdue: null, _drained.Token);
+    {
+        return delivery.CallAsync(handlerAsync, state.Clock, onOverdue: null, _drained.Token);
+    }
 
     private EventContext ContextOf(OpenEntry open) => new(
         StreamFields.Find(open.Entry.Fields, StreamFields.RawEventId)!)
@@ -272,7 +305,9 @@ internal sealed class MemoryConsumer(
         EntryId = open.Entry.Id,
     };
 
-    /// <summary>Returns a function that loses one reply. Each attempt completes one more write than the one before.</summary>
+    /// <summary>
+    /// Returns a function that loses one reply. Each attempt completes one more write than the one before.
+    /// </summary>
     private static Func<Exception?> FaultOfNextAttempt(OpenEntry open)
     {
         var writesLeft = open.ProvokedFaults + 1;

@@ -20,7 +20,10 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         }
     }
 
-    public Task<ConsumerGroupStatus?> DescribeAsync(string stream, string group, CancellationToken cancellationToken = default)
+    public Task<ConsumerGroupStatus?> DescribeAsync(
+        string stream,
+        string group,
+        CancellationToken cancellationToken = default)
     {
         return state.CallAsync(DescribeIfFound, cancellationToken);
 
@@ -31,7 +34,11 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         }
     }
 
-    public Task<bool> CreateAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+    public Task<bool> CreateAsync(
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default)
     {
         return state.CallAsync(() => state.StreamOf(stream, events).CreateGroup(group, from), cancellationToken);
     }
@@ -66,7 +73,11 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         return ChangeIfFoundAsync(stream, group, found => found.Resume(), cancellationToken);
     }
 
-    public async Task<long> RestartAsync(string stream, string group, StartPosition from, CancellationToken cancellationToken = default)
+    public async Task<long> RestartAsync(
+        string stream,
+        string group,
+        StartPosition from,
+        CancellationToken cancellationToken = default)
     {
         var epoch = await state.CallAsync(Restart, cancellationToken).ConfigureAwait(false);
         await AbandonEarlierEpochsAsync(stream, group, cancellationToken).ConfigureAwait(false);
@@ -92,7 +103,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     }
 
     public Task<IReadOnlyList<ScheduledEvent>> ListScheduledAsync(
-        string stream, int count = 100, CancellationToken cancellationToken = default)
+        string stream,
+        int count = 100,
+        CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, 10_000);
         return state.CallAsync(List, cancellationToken);
@@ -110,7 +123,9 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         }
     }
 
-    public Task<ErasedEvents> EraseAsync<TEvent>(Func<TEvent, bool> predicate, CancellationToken cancellationToken = default)
+    public Task<ErasedEvents> EraseAsync<TEvent>(
+        Func<TEvent, bool> predicate,
+        CancellationToken cancellationToken = default)
         where TEvent : class
     {
         ArgumentNullException.ThrowIfNull(predicate);
@@ -146,7 +161,10 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     }
 
     public Task<IReadOnlyList<KeyBacklog>> ListBacklogsAsync(
-        string stream, string group, int count = 10, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        int count = 10,
+        CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, 1000);
         return state.CallAsync<IReadOnlyList<KeyBacklog>>(List, cancellationToken);
@@ -166,20 +184,31 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
         }
     }
 
-    public Task<bool> PauseKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    public Task<bool> PauseKeyAsync(
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
         return ChangeIfFoundAsync(stream, group, found => found.Keys.Paused.Add(key), cancellationToken);
     }
 
-    public Task<bool> ResumeKeyAsync(string stream, string group, string key, CancellationToken cancellationToken = default)
+    public Task<bool> ResumeKeyAsync(
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
         return ChangeIfFoundAsync(stream, group, found => found.Keys.Resume(key), cancellationToken);
     }
 
     public async Task<long> DeleteBacklogAsync(
-        string stream, string group, string key, CancellationToken cancellationToken = default)
+        string stream,
+        string group,
+        string key,
+        CancellationToken cancellationToken = default)
     {
         KeyBacklog.Validate(key);
         var deleted = await state.CallAsync(Delete, cancellationToken).ConfigureAwait(false);
@@ -216,7 +245,11 @@ internal sealed class MemoryConsumerGroups(MemoryState state, EventTypes events,
     }
 
     /// <returns>true if the group exists; otherwise, false.</returns>
-    private Task<bool> ChangeIfFoundAsync(string stream, string group, Action<StoredGroup> change, CancellationToken cancellationToken)
+    private Task<bool> ChangeIfFoundAsync(
+        string stream,
+        string group,
+        Action<StoredGroup> change,
+        CancellationToken cancellationToken)
     {
         return state.CallAsync(Change, cancellationToken);
 

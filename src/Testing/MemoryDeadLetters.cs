@@ -7,7 +7,10 @@ namespace AspireRedis.Testing;
 internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IMarkStore marks) : IDeadLetters
 {
     public Task<Page<DeadLetter>> ListAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = 100,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = 100,
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
@@ -15,7 +18,10 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
     }
 
     public Task<DeadLetterBatch> CountAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, CancellationToken cancellationToken = default)
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        CancellationToken cancellationToken = default)
     {
         return state.CallAsync(Count, cancellationToken);
 
@@ -27,7 +33,10 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
     }
 
     public Task<DeadLetterBatch> RequeueAllAsync(
-        string stream, DeadLetterFilter? filter = null, string? cursor = null, int count = IDeadLetters.MaxPage,
+        string stream,
+        DeadLetterFilter? filter = null,
+        string? cursor = null,
+        int count = IDeadLetters.MaxPage,
         CancellationToken cancellationToken = default)
     {
         OptionRange.Check(count, 1, IDeadLetters.MaxPage);
@@ -117,7 +126,9 @@ internal sealed class MemoryDeadLetters(MemoryState state, EventTypes events, IM
     }
 
     /// <summary>Returns the ids between which a scan continues.</summary>
-    /// <remarks>A cursor includes the end of the scan, because requeued events may become new dead letters in the meantime.</remarks>
+    /// <remarks>
+    /// A cursor includes the end of the scan, because requeued events may become new dead letters in the meantime.
+    /// </remarks>
     private (string After, string Until) RangeOf(string stream, string? cursor)
     {
         if (cursor is null)

@@ -10,11 +10,20 @@ internal sealed class MemoryDeploymentInspector : IDeploymentInspector, IHealthC
 
     public FailoverReport? LastFailover => null;
 
-    public Task<DeploymentStatus> DescribeAsync(CancellationToken cancellationToken = default) => Task.FromResult(s_status);
+    public Task<DeploymentStatus> DescribeAsync(CancellationToken cancellationToken = default)
+    {
+        return Task.FromResult(s_status);
+    }
 
     public Task<IReadOnlyList<ShardStatus>> DescribeShardsAsync(CancellationToken cancellationToken = default)
-        => Task.FromResult<IReadOnlyList<ShardStatus>>([new(0, null, s_status)]);
+    {
+        return Task.FromResult<IReadOnlyList<ShardStatus>>([new(0, null, s_status)]);
+    }
 
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
-        => Task.FromResult(HealthCheckResult.Healthy("The data is in memory."));
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default)
+    {
+        return Task.FromResult(HealthCheckResult.Healthy("The data is in memory."));
+    }
 }

@@ -7,10 +7,15 @@ namespace AspireRedis.Testing;
 
 /// <summary>Gives a test access to the jobs of one host.</summary>
 /// <remarks>
-/// The host's schedulers run as in production. A test cannot know when they have noticed a jump of the clock, so it starts due jobs itself.
-/// It competes for their leases like another instance.
+/// The host's schedulers run as in production. A test cannot know when they have noticed a jump of the clock, so it
+/// starts due jobs itself. It competes for their leases like another instance.
 /// </remarks>
-internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStore store, JobRunner runner, IRecurringJobs jobs)
+internal sealed class MemoryHost(
+    MemoryState state,
+    RecordTypes records,
+    JobStore store,
+    JobRunner runner,
+    IRecurringJobs jobs)
     : IHostedService, IDisposable
 {
     // Never disposed, because a stuck job may outlive the host.
@@ -18,7 +23,9 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
 
     public bool HasStopped => _stopping.IsCancellationRequested;
 
-    /// <summary>Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.</summary>
+    /// <summary>
+    /// Gets the times at which jobs are due. A job that is due but may not start yet is tried again each second.
+    /// </summary>
     public IEnumerable<DateTimeOffset> Deadlines
     {
         get
@@ -31,7 +38,9 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
     public Task StartAsync(CancellationToken cancellationToken)
     {
         state.Change(() => state.Hosts.Add(this));
-        // This stores the jobs. Otherwise, a test could advance its clock first, and the jobs would miss their occurrences.
+
+        // This stores the jobs. Otherwise, a test could advance its clock first, and the jobs would miss their
+        // occurrences.
         return jobs.ListAsync(cancellationToken);
     }
 
@@ -40,7 +49,9 @@ internal sealed class MemoryHost(MemoryState state, RecordTypes records, JobStor
     public void Dispose() => state.Change(() => _ = _stopping.CancelAsync());
 
     /// <summary>Returns an action that starts a due job; null if there is none.</summary>
-    /// <param name="tried">The records of the jobs that were returned before. If such a job is unchanged, it may not start yet.</param>
+    /// <param name="tried">
+    /// The records of the jobs that were returned before. If such a job is unchanged, it may not start yet.
+    /// </param>
     public Action? FindDueJob(HashSet<string> tried)
     {
         var dueJobs = ScheduledJobs()

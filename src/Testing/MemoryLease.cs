@@ -14,7 +14,13 @@ internal sealed record LeaseKind(string Family, bool IsShared = false, int Permi
 
 /// <summary>A request for a lease and, once it is granted, the lease itself. A renewed lease never expires.</summary>
 [SuppressMessage("Usage", "CA2213", Justification = "LostToken must stay usable after the release.")]
-internal sealed class MemoryLease(MemoryState state, object provider, string resource, LeaseKind kind, LeaseOptions options) : ILease
+internal sealed class MemoryLease(
+    MemoryState state,
+    object provider,
+    string resource,
+    LeaseKind kind,
+    LeaseOptions options)
+    : ILease
 {
     private readonly CancellationTokenSource _lost = new();
     private readonly TaskCompletionSource<ILease?> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);

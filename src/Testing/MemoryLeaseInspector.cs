@@ -6,10 +6,16 @@ namespace AspireRedis.Testing;
 internal sealed class MemoryLeaseInspector(MemoryState state) : ILeaseInspector
 {
     public Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => Describe(resource), cancellationToken);
+    {
+        return state.CallAsync(() => Describe(resource), cancellationToken);
+    }
 
-    public Task<IReadOnlyList<LeaseStatus>> DescribeAsync(IEnumerable<string> resources, CancellationToken cancellationToken = default)
-        => state.CallAsync<IReadOnlyList<LeaseStatus>>(() => [.. resources.Select(Describe)], cancellationToken);
+    public Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
+        IEnumerable<string> resources,
+        CancellationToken cancellationToken = default)
+    {
+        return state.CallAsync<IReadOnlyList<LeaseStatus>>(() => [.. resources.Select(Describe)], cancellationToken);
+    }
 
     private LeaseStatus Describe(string resource)
     {

@@ -7,11 +7,15 @@ namespace AspireRedis.Testing;
 /// <param name="state">The data.</param>
 /// <param name="kind">The kind.</param>
 /// <param name="owner">The service that the host disposes; null for this provider itself.</param>
-internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, object? owner = null) : ILeaseProvider, IDisposable
+internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, object? owner = null)
+    : ILeaseProvider, IDisposable
 {
     public void Dispose() => state.Change(() => state.Leases.Abandon(this));
 
-    public async Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
+    public async Task<ILease?> TryAcquireAsync(
+        string resource,
+        LeaseOptions? options = null,
+        CancellationToken cancellationToken = default)
     {
         options ??= LeaseOptions.Default;
         options.Validate();
@@ -22,7 +26,9 @@ internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, obj
                 "LeaseOptions.Durability must be Memory for shared leases and semaphores.",
                 nameof(options));
         }
+
         cancellationToken.ThrowIfCancellationRequested();
+
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.
         var request = state.Change(() =>
         {

@@ -5,7 +5,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.</summary>
+/// <summary>
+/// Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.
+/// </summary>
 internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAsyncDisposable
 {
     private static readonly RedisAvailability s_available = new(TimeProvider.System, NullLogger.Instance);
@@ -23,9 +25,13 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
     }
 
     public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
-        => RateLimitPartition.Get(partition, key => Create(limit, key));
+    {
+        return RateLimitPartition.Get(partition, key => Create(limit, key));
+    }
 
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
+    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
+        RedisRateLimit limit,
+        Func<TResource, string> partition)
     {
         limit.Validate();
         return PartitionedRateLimiter.Create<TResource, string>(
@@ -40,18 +46,27 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
     {
         private readonly Func<int, RateLimitDecision> _decide = permits => locals.Decide(key, limit, permits);
 
-        protected override ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
-            => new(_decide(permits));
+        protected override ValueTask<RateLimitDecision> AskAsync(
+            int permits,
+            bool reserve,
+            CancellationToken cancellationToken)
+        {
+            return new(_decide(permits));
+        }
 
         protected override Task<RateLimitDecision> WaitAsync(
-            PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken)
+            PermitWaiter waiter,
+            RateLimitDecision refusal,
+            CancellationToken cancellationToken)
         {
             return Task.FromResult(refusal);
         }
     }
 }
 
-/// <summary>The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.</summary>
+/// <summary>
+/// The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.
+/// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
 internal sealed class SharedLimits
 {

@@ -3,10 +3,12 @@ using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Testing;
 
-/// <summary>All data of a deployment, behind one lock. Use the collections only inside <see cref="Read"/> or <c>Change</c>.</summary>
+/// <summary>
+/// All data of a deployment, behind one lock. Use the collections only inside <see cref="Read"/> or <c>Change</c>.
+/// </summary>
 /// <remarks>
-/// The data contains deadlines instead of timers, and each access first applies those that have passed. A timer could start just after a
-/// test has advanced its clock, and would then never fire.
+/// The data contains deadlines instead of timers, and each access first applies those that have passed. A timer could
+/// start just after a test has advanced its clock, and would then never fire.
 /// </remarks>
 internal sealed class MemoryState
 {
@@ -55,7 +57,9 @@ internal sealed class MemoryState
 
     public List<MemorySubscription> Subscriptions { get; } = [];
 
-    /// <summary>Gets the event types of each host that has committed. They know the streams and encodings of its events.</summary>
+    /// <summary>
+    /// Gets the event types of each host that has committed. They know the streams and encodings of its events.
+    /// </summary>
     public HashSet<EventTypes> Publishers { get; } = [];
 
     public List<MemoryHost> Hosts { get; } = [];
@@ -78,7 +82,9 @@ internal sealed class MemoryState
         }
     }
 
-    /// <summary>Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.</summary>
+    /// <summary>
+    /// Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.
+    /// </summary>
     public IEnumerable<DateTimeOffset> Deadlines => Streams
         .SelectMany(stream => stream.Deadlines)
         .Concat(Leases.Deadlines)
@@ -134,6 +140,7 @@ internal sealed class MemoryState
         {
             Hashes[field.Key] = ([], null);
         }
+
         Hashes[field.Key].Fields[field.Name] = value;
     }
 
@@ -197,7 +204,9 @@ internal sealed class MemoryState
         });
     }
 
-    /// <summary>Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.</summary>
+    /// <summary>
+    /// Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.
+    /// </summary>
     public async Task<T> CallAsync<T>(Func<T> change, CancellationToken cancellationToken)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
@@ -240,7 +249,10 @@ internal sealed class MemoryState
         }
     }
 
-    /// <summary>Applies the deadlines while nothing else accesses the data. Without deadlines, nothing keeps this loop in memory.</summary>
+    /// <summary>
+    /// Applies the deadlines while nothing else accesses the data. Without deadlines, nothing keeps this loop in
+    /// memory.
+    /// </summary>
     private async Task FollowClockAsync()
     {
         while (true)
@@ -259,7 +271,9 @@ internal sealed class MemoryState
             if (next is null || Clock.GetUtcNow() - now < TimeSpan.FromMilliseconds(10))
             {
                 await woken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                // A fake clock fires its timers on any thread that reads it. If that thread holds the lock, Now would never change here.
+
+                // A fake clock fires its timers on any thread that reads it. If that thread holds the lock, Now would
+                // never change here.
                 await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             }
         }

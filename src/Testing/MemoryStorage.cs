@@ -3,11 +3,20 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Reads and commits for the transactions of one host. All logic above <see cref="IStorage"/> is that of production.</summary>
-internal sealed class MemoryStorage(MemoryState state, RecordTypes records, EventTypes events, RedisCoordinationOptions options) : IStorage
+/// <summary>
+/// Reads and commits for the transactions of one host. All logic above <see cref="IStorage"/> is that of production.
+/// </summary>
+internal sealed class MemoryStorage(
+    MemoryState state,
+    RecordTypes records,
+    EventTypes events,
+    RedisCoordinationOptions options)
+    : IStorage
 {
     public Task<StoredValue> ReadAsync(string key, CancellationToken cancellationToken)
-        => state.CallAsync(() => state.ValueOf(key), cancellationToken);
+    {
+        return state.CallAsync(() => state.ValueOf(key), cancellationToken);
+    }
 
     public Task<TimeSpan?> TimeToLiveAsync(string key)
     {
@@ -45,7 +54,12 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         return outcome;
     }
 
-    public Task<IndexEntry[]> ListAsync(string key, IndexEntry? after, int count, bool descending, CancellationToken cancellationToken)
+    public Task<IndexEntry[]> ListAsync(
+        string key,
+        IndexEntry? after,
+        int count,
+        bool descending,
+        CancellationToken cancellationToken)
     {
         return state.CallAsync(List, cancellationToken);
 
@@ -85,7 +99,9 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
     }
 
     public ValueTask<Durability> DefaultDurabilityAsync(CancellationToken cancellationToken)
-        => new(options.Durability ?? Durability.Memory);
+    {
+        return new(options.Durability ?? Durability.Memory);
+    }
 
     public string? KeyOf(ILease lease)
     {
@@ -167,7 +183,9 @@ internal sealed class MemoryStorage(MemoryState state, RecordTypes records, Even
         }
     }
 
-    /// <summary>Returns true, once, if the test has called <c>LoseNextReply</c> for a type that a commit changes.</summary>
+    /// <summary>
+    /// Returns true, once, if the test has called <c>LoseNextReply</c> for a type that a commit changes.
+    /// </summary>
     private bool TryLoseReply(Commit commit)
     {
         var type = state.RepliesToLose.Find(type => WritesRecord(commit, type) || PublishesEvent(commit, type));

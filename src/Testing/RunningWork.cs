@@ -9,9 +9,15 @@ internal sealed class RunningWork(MemoryState state, TimeSpan? timeout = null)
     private readonly List<(Task Delay, DateTimeOffset End)> _delays = [];
     private readonly DateTimeOffset _timeoutAt = state.Now + timeout ?? DateTimeOffset.MaxValue;
 
-    public static RunningWork? Current { get => s_current.Value; set => s_current.Value = value; }
+    public static RunningWork? Current
+    {
+        get => s_current.Value;
+        set => s_current.Value = value;
+    }
 
-    /// <summary>Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the handler is waiting for the clock, so that a test must not wait for it.
+    /// </summary>
     public bool IsAsleep => _delays.Exists(sleep => !sleep.Delay.IsCompleted && sleep.End > state.Now);
 
     /// <summary>Gets the times at which the handler wakes up or is cancelled.</summary>

@@ -13,7 +13,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets the consumer that has read the entry; null while any consumer may read it.</summary>
     public MemoryConsumer? Reader { get; set; }
 
-    /// <summary>Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.</summary>
+    /// <summary>
+    /// Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.
+    /// </summary>
     public long ReadNumber { get; set; }
 
     /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
@@ -25,7 +27,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public bool WasHandled { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.
+    /// </summary>
     public bool IsRepeated { get; set; } = entry.OnlyFor is not null;
 
     /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
@@ -35,14 +39,18 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
 
-    /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
+    /// <summary>
+    /// Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.
+    /// </summary>
     public int ProvokedFaults { get; set; }
 
     public GiveUpReason? GivenUp => Attempts.GivenUp;
 
     public long Deliveries => GivenUp?.Deliveries ?? Attempts.Counted + (WasHandled ? 1 : 0);
 
-    /// <summary>Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.</summary>
+    /// <summary>
+    /// Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.
+    /// </summary>
     public void Release(DateTimeOffset readableAt)
     {
         Reader = null;
@@ -51,7 +59,10 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 }
 
 /// <summary>Decides which consumer gets which entry. Use it only under the lock of <see cref="MemoryState"/>.</summary>
-/// <remarks>As in production, order and the limits on reading apply only to the entries that one consumer has from one partition.</remarks>
+/// <remarks>
+/// As in production, order and the limits on reading apply only to the entries that one consumer has from one
+/// partition.
+/// </remarks>
 internal sealed class StoredGroup(MemoryState state, StoredStream stream, string name)
 {
     private long _reads;
@@ -72,7 +83,9 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public List<MemoryConsumer> Consumers { get; } = [];
 
-    /// <summary>Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.</summary>
+    /// <summary>
+    /// Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.
+    /// </summary>
     public Dictionary<string, DateTimeOffset> FormerTypes { get; } = [];
 
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
@@ -156,7 +169,9 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
+    /// <summary>
+    /// Returns true if an instance of the group has a handler for an event type, or recently had one.
+    /// </summary>
     public bool Handles(StoredEntry entry)
     {
         return Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
@@ -182,7 +197,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
             .OrderBy(open => open.ReadNumber)
             .GroupBy(open => (Reader: open.Reader!, open.Entry.Key));
 
-        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an order fails.
+        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an
+        // order fails.
         foreach (var backlog in backlogs.Reverse())
         {
             Start(backlog.Key.Reader, backlog);
@@ -217,7 +233,9 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    /// <summary>Returns the entries for a batch handler. As in production, those with the same key follow each other.</summary>
+    /// <summary>
+    /// Returns the entries for a batch handler. As in production, those with the same key follow each other.
+    /// </summary>
     private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
     {
         return backlog
@@ -239,7 +257,8 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
         {
-            var next = CandidatesFor(open).FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom);
+            var next = CandidatesFor(open)
+                .FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom);
             if (next is null)
             {
                 continue;

@@ -6,7 +6,9 @@ namespace AspireRedis.Testing;
 /// <summary>An entry of a stream.</summary>
 /// <param name="Id">The id, which is unique only in its partition.</param>
 /// <param name="Key">The key that the partition would have in Redis.</param>
-/// <param name="Fields">The encoded event. Each delivery decodes it, so tests notice types that JSON cannot restore.</param>
+/// <param name="Fields">
+/// The encoded event. Each delivery decodes it, so tests notice types that JSON cannot restore.
+/// </param>
 /// <param name="OnlyFor">The group whose dead letter was requeued; null for an entry that all groups get.</param>
 internal sealed record StoredEntry(string Id, string Key, NameValueEntry[] Fields, string? OnlyFor)
 {
@@ -21,7 +23,9 @@ internal sealed record StoredTimer(string Name, DateTimeOffset DueAt, string Key
 /// <summary>A dead letter, and the entry from which it was made.</summary>
 internal sealed record StoredDeadLetter(DeadLetter Letter, StoredEntry Entry);
 
-/// <summary>A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.</summary>
+/// <summary>
+/// A stream with all its partitions. Nothing is trimmed. Use it only under the lock of <see cref="MemoryState"/>.
+/// </summary>
 internal sealed class StoredStream(MemoryState state, string name)
 {
     private readonly Dictionary<string, (long Time, long Sequence)> _lastIds = [];
@@ -123,6 +127,7 @@ internal sealed class StoredStream(MemoryState state, string name)
             Timers.RemoveAt(0);
             Append(first.Key, first.Fields);
         }
+
         foreach (var group in Groups.Values)
         {
             group.StartDueWork();

@@ -2,10 +2,12 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace AspireRedis.Testing;
 
-/// <summary>A fake clock that lets <see cref="InMemoryRedis.AdvanceAsync"/> wake handlers that call <c>Task.Delay</c> with it.</summary>
+/// <summary>
+/// A fake clock that lets <see cref="InMemoryRedis.AdvanceAsync"/> wake handlers that call <c>Task.Delay</c> with it.
+/// </summary>
 /// <remarks>
-/// <see cref="InMemoryRedis"/> does not wait for a handler while one of its delays is pending, even if the handler does other work in the
-/// meantime. Safe for concurrent use.
+/// <see cref="InMemoryRedis"/> does not wait for a handler while one of its delays is pending, even if the handler does
+/// other work in the meantime. Safe for concurrent use.
 /// </remarks>
 public sealed class TestClock : FakeTimeProvider
 {
@@ -25,11 +27,13 @@ public sealed class TestClock : FakeTimeProvider
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
         var timer = base.CreateTimer(callback, state, dueTime, period);
+
         // Only the type of the state distinguishes a delay from a timeout, which runs while its handler is working.
         if (state is Task delay && delay.GetType().Name.StartsWith("DelayPromise", StringComparison.Ordinal))
         {
             RunningWork.Current?.Sleep(delay, GetUtcNow() + dueTime);
         }
+
         return timer;
     }
 }

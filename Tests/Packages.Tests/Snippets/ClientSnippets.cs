@@ -16,9 +16,10 @@ internal static class ClientSnippets
         app.MapHealthChecks("/health");
         app.MapOperatorPage("/operations", page => page.ActionPolicy = "operators");
 
-        app.MapPost("/items/{item}/sell", async (string item, ILeaseProvider leases, CancellationToken cancellationToken) =>
+        app.MapPost("/items/{item}/sell", async (string item, ILeaseProvider leases, CancellationToken token) =>
         {
-            await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: cancellationToken);
+            await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: token);
+
             // Only one request at a time works on this item, in all instances of the service.
         });
         #endregion

@@ -40,7 +40,12 @@ internal static class RecordSnippets
     public sealed record Deposited(string WalletId, decimal Amount);
     #endregion
 
-    public static async Task UseAsync(IHostApplicationBuilder builder, IRedisStore store, IConsumerGroups groups, string id, string email)
+    public static async Task UseAsync(
+        IHostApplicationBuilder builder,
+        IRedisStore store,
+        IConsumerGroups groups,
+        string id,
+        string email)
     {
         #region start
         var redis = builder.AddRedisCoordination();   // Declare types here. Inject an IRedisStore to use them.
@@ -50,7 +55,8 @@ internal static class RecordSnippets
         #endregion
 
         #region unique
-        redis.Record<Member>(record => record.Unique("email", member => member.Email.ToLowerInvariant()));
+        redis.Record<Member>(record => record
+            .Unique("email", member => member.Email.ToLowerInvariant()));
 
         var isNew = await store.TransactAsync(async tx =>
         {
@@ -58,6 +64,7 @@ internal static class RecordSnippets
             {
                 return false;
             }
+
             tx.Set(id, new Member(email, "chess", DateTimeOffset.UtcNow));
             return true;
         });
@@ -84,6 +91,7 @@ internal static class RecordSnippets
             {
                 return false;
             }
+
             tx.Set("chess", new Club(club.Members + 1));
             tx.Set(id, new Member(email, "chess", DateTimeOffset.UtcNow));
             return true;
@@ -131,7 +139,9 @@ internal static class RecordSnippets
 
         #region erasure
         await store.WriteAsync(tx => tx.Delete<Wallet>(id));
-        var erased = await groups.EraseAsync<Deposited>(deposited => deposited.WalletId == id);   // IConsumerGroups
+
+        // Inject IConsumerGroups.
+        var erased = await groups.EraseAsync<Deposited>(deposited => deposited.WalletId == id);
         var isComplete = erased.Remaining == 0;
         #endregion
     }

@@ -4,9 +4,9 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Checks that each shard in a Redis Cluster has a primary that responds and a replica in sync. The result is unhealthy if no shard
-/// responds. The result is degraded if only some shards fail the check or a slot is moving, because other requests still work. This check
-/// writes nothing.
+/// Checks that each shard in a Redis Cluster has a primary that responds and a replica in sync. The result is unhealthy
+/// if no shard responds. The result is degraded if only some shards fail the check or a slot is moving, because other
+/// requests still work. This check writes nothing.
 /// </summary>
 internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeploymentInspector inspector, TimeProvider clock)
     : IHealthCheck

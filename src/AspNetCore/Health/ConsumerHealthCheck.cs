@@ -6,8 +6,8 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Checks whether this service's consumer groups work, and keep up with their streams. The result is degraded at worst, never unhealthy. A
-/// restart would not reduce a backlog, and the service can still respond to requests.
+/// Checks whether this service's consumer groups work, and keep up with their streams. The result is degraded at worst,
+/// never unhealthy. A restart would not reduce a backlog, and the service can still respond to requests.
 /// </summary>
 internal sealed class ConsumerHealthCheck(
     RegionRole region,
@@ -32,6 +32,7 @@ internal sealed class ConsumerHealthCheck(
         List<string> problems = [.. consumers.Failures];
         using var timeout = new CancellationTokenSource(s_timeout, clock);
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+
         // Ask for all groups at once. Otherwise, an outage would delay the response by one timeout for each group.
         var queries = consumers.Registrations
             .Select(own => groups.DescribeAsync(own.Stream, own.Group, deadline.Token))

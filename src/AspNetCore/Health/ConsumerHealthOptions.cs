@@ -1,15 +1,14 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits for the health check <c>consumers</c>. If one of this service's consumer groups exceeds a limit, the check is degraded, but never
-/// unhealthy. The configuration section is <c>Consumer:Health</c>.
+/// Limits for the health check <c>consumers</c>. If one of this service's consumer groups exceeds a limit, the check is
+/// degraded, but never unhealthy. The configuration section is <c>Consumer:Health</c>.
 /// </summary>
 public sealed class ConsumerHealthOptions
 {
     /// <summary>
-    /// Gets or sets the maximum lag of a group, which is the number of entries that were not delivered yet. A group whose lag is unknown
-    /// counts as healthy.
-    /// Default 10,000.
+    /// Gets or sets the maximum lag of a group, which is the number of entries that were not delivered yet. A group
+    /// whose lag is unknown counts as healthy. Default 10,000.
     /// </summary>
     public long MaxLag { get; set; } = 10_000;
 
@@ -17,8 +16,8 @@ public sealed class ConsumerHealthOptions
     public TimeSpan MaxPendingAge { get; set; } = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// Gets or sets the maximum time for which no consumer in the group reads entries, although some were not delivered yet. This includes
-    /// the consumers in other instances of the service. Default 1 min.
+    /// Gets or sets the maximum time for which no consumer in the group reads entries, although some were not delivered
+    /// yet. This includes the consumers in other instances of the service. Default 1 min.
     /// </summary>
     public TimeSpan MaxSilence { get; set; } = TimeSpan.FromMinutes(1);
 

@@ -7,7 +7,9 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>Runs all health checks of the application for the report of this instance.</summary>
-/// <remarks><see cref="HealthCheckService"/> would log each failed check every time, and wait for a check that hangs.</remarks>
+/// <remarks>
+/// <see cref="HealthCheckService"/> would log each failed check every time, and wait for a check that hangs.
+/// </remarks>
 internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<HealthCheckServiceOptions> options)
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(5);

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Reports the alarms of recurring jobs and leader services. The result is degraded at worst, because the service can still respond to
-/// requests.
+/// Reports the alarms of recurring jobs and leader services. The result is degraded at worst, because the service can
+/// still respond to requests.
 /// </summary>
 internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHealthCheck
 {
@@ -14,7 +14,9 @@ internal sealed class JobHealthCheck(RegionRole region, JobAlarms alarms) : IHea
     public Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
         CancellationToken cancellationToken = default)
-        => Task.FromResult(Check());
+    {
+        return Task.FromResult(Check());
+    }
 
     private HealthCheckResult Check()
     {

@@ -5,8 +5,8 @@ using StackExchange.Redis;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Checks that the current primary is still a primary and accepts commands. A Sentinel deployment is degraded if it has no replica or no
-/// quorum of Sentinels, because a failover is then impossible. This check writes nothing.
+/// Checks that the current primary is still a primary and accepts commands. A Sentinel deployment is degraded if it has
+/// no replica or no quorum of Sentinels, because a failover is then impossible. This check writes nothing.
 /// </summary>
 internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider clock) : IHealthCheck
 {
@@ -22,13 +22,13 @@ internal sealed class RedisHealthCheck(RedisDeployment deployment, TimeProvider 
 
         if (deployment.IsStandby)
         {
-            // The Sentinels of a standby do not monitor a primary, so there is no connection to check. The 'region' health check reports
-            // more.
+            // The Sentinels of a standby do not monitor a primary, so there is no connection to check. The 'region'
+            // health check reports more.
             return HealthCheckResult.Healthy("This region is a standby.");
         }
 
-        // Sends the commands directly to the primary. RedisDeployment would wait until a failover has ended, and hide the failover from
-        // this check.
+        // Sends the commands directly to the primary. RedisDeployment would wait until a failover has ended, and hide
+        // the failover from this check.
         var primary = deployment.Primaries[0];
         IServer server;
         string node;

@@ -5,9 +5,9 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>
-/// Warns of problems that can soon affect a primary, such as low memory, low disk space or missing replicas. The result is unhealthy
-/// only if the library cannot work with a server at all. If Redis fails, the health check <c>redis</c> reports it. This check sends no
-/// commands, but uses the latest readings from <see cref="ServerMonitor"/>.
+/// Warns of problems that can soon affect a primary, such as low memory, low disk space or missing replicas. The result
+/// is unhealthy only if the library cannot work with a server at all. If Redis fails, the health check <c>redis</c>
+/// reports it. This check sends no commands, but uses the latest readings from <see cref="ServerMonitor"/>.
 /// </summary>
 internal sealed class ServerHealthCheck(
     RedisDeployment deployment,
@@ -22,7 +22,9 @@ internal sealed class ServerHealthCheck(
     public Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
         CancellationToken cancellationToken = default)
-        => Task.FromResult(Check());
+    {
+        return Task.FromResult(Check());
+    }
 
     private HealthCheckResult Check()
     {

@@ -34,6 +34,7 @@ public sealed class CommitResult<TResult> : ActionResult, IResult, IEndpointMeta
             populate.MakeGenericMethod(type).Invoke(null, [method, builder]);
             return;
         }
+
         Type[] results = [typeof(IResult), typeof(IActionResult), typeof(IConvertToActionResult)];
         if (!results.Any(type.IsAssignableTo))
         {

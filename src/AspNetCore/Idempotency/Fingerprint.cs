@@ -40,6 +40,7 @@ internal static class Fingerprint
                     + "request. Call EnableBuffering before you read the body.");
             }
         }
+
         request.Body.Position = 0;
         return Of(parts);
     }
@@ -66,6 +67,7 @@ internal static class Fingerprint
         {
             parts.Add(Of(["field", field.Key, .. field.Value]));
         }
+
         foreach (var file in form.Files)
         {
             using var content = file.OpenReadStream();

@@ -6,15 +6,23 @@ namespace Microsoft.AspNetCore.Builder;
 /// <summary>Provides extension methods that make endpoints safe to repeat.</summary>
 public static class IdempotencyEndpointExtensions
 {
-    /// <summary>Requires the header <c>Idempotency-Key</c>, and gives each repeated request the response of the first.</summary>
+    /// <summary>
+    /// Requires the header <c>Idempotency-Key</c>, and gives each repeated request the response of the first.
+    /// </summary>
     /// <remarks>
-    /// This follows the IETF draft "The Idempotency-Key HTTP Header Field"; see docs/requests.md. The endpoint makes its changes with
-    /// <see cref="IIdempotentRequest.CommitAsync"/>. GET, HEAD and OPTIONS requests are not affected.
+    /// This follows the IETF draft "The Idempotency-Key HTTP Header Field"; see docs/requests.md. The endpoint makes
+    /// its changes with <see cref="IIdempotentRequest.CommitAsync"/>. GET, HEAD and OPTIONS requests are not affected.
     /// </remarks>
-    /// <param name="builder">The endpoint or group. It uses the first deployment that <c>AddRedisCoordination</c> has added.</param>
-    /// <param name="configure">Configures the options; null for the defaults. They replace the options of a route group.</param>
+    /// <param name="builder">
+    /// The endpoint or group. It uses the first deployment that <c>AddRedisCoordination</c> has added.
+    /// </param>
+    /// <param name="configure">
+    /// Configures the options; null for the defaults. They replace the options of a route group.
+    /// </param>
     /// <exception cref="ArgumentOutOfRangeException">An option is out of range.</exception>
-    public static TBuilder RequireIdempotencyKey<TBuilder>(this TBuilder builder, Action<IdempotencyOptions>? configure = null)
+    public static TBuilder RequireIdempotencyKey<TBuilder>(
+        this TBuilder builder,
+        Action<IdempotencyOptions>? configure = null)
         where TBuilder : IEndpointConventionBuilder
     {
         ArgumentNullException.ThrowIfNull(builder);

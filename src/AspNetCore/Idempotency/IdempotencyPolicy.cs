@@ -8,7 +8,9 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>Wraps each endpoint that requires a key when routing selects it, so that an application needs no middleware.</summary>
+/// <summary>
+/// Wraps each endpoint that requires a key when routing selects it, so that an application needs no middleware.
+/// </summary>
 internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
 {
     private readonly ConditionalWeakTable<Endpoint, Endpoint> _wrapped = [];
@@ -43,6 +45,7 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
         {
             return Task.CompletedTask;
         }
+
         for (var i = 0; i < candidates.Count; i++)
         {
             if (candidates.IsValidCandidate(i) && candidates[i].Endpoint is { } endpoint)
@@ -50,6 +53,7 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
                 candidates.ReplaceEndpoint(i, _wrapped.GetValue(endpoint, Wrap), candidates[i].Values);
             }
         }
+
         return Task.CompletedTask;
     }
 
@@ -59,6 +63,7 @@ internal sealed class IdempotencyPolicy : MatcherPolicy, IEndpointSelectorPolicy
         {
             return endpoint;
         }
+
         options.Validate();
         if (endpoint is RouteEndpoint route)
         {

@@ -10,10 +10,17 @@ using StackExchange.Redis;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>Claims the key of a request, and then replays its response or starts a <see cref="RequestAttempt"/>.</summary>
+/// <summary>
+/// Claims the key of a request, and then replays its response or starts a <see cref="RequestAttempt"/>.
+/// </summary>
 internal sealed class IdempotentRequest(
-    IRedisStore store, IMarkStore marks, RecordTypes records, ILeaseProvider leases, IHostEnvironment host,
-    ILogger<IdempotentRequest> logger) : IIdempotentRequest
+    IRedisStore store,
+    IMarkStore marks,
+    RecordTypes records,
+    ILeaseProvider leases,
+    IHostEnvironment host,
+    ILogger<IdempotentRequest> logger)
+    : IIdempotentRequest
 {
     public const string Header = "Idempotency-Key";
     public const int MaxKeyLength = 255;
@@ -58,7 +65,8 @@ internal sealed class IdempotentRequest(
     }
 
     public async Task<CommitResult<TResult>> CommitAsync<TResult>(
-        Func<IRedisTransaction, Task<TResult>> transaction, TransactionOptions? options = null,
+        Func<IRedisTransaction, Task<TResult>> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
         TransactionFunction.Validate(transaction);
@@ -67,7 +75,9 @@ internal sealed class IdempotentRequest(
     }
 
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> transaction, TransactionOptions? options = null,
+        string name,
+        Func<IRedisTransaction, Task> transaction,
+        TransactionOptions? options = null,
         CancellationToken cancellationToken = default)
     {
         return Attempt.OnceAsync(name, transaction, options, cancellationToken);
@@ -80,6 +90,7 @@ internal sealed class IdempotentRequest(
         {
             throw new InvalidOperationException($"Nothing was erased. {caller.Remedy}");
         }
+
         using var work = new RequestWork(marks, PartitionOf(requestId), requestId, lifetime: null);
         await work.Marks.ReplaceResultAsync(StoredResponse.Gone.ToBytes(), cancellationToken).ConfigureAwait(false);
     }
@@ -92,7 +103,10 @@ internal sealed class IdempotentRequest(
 
     private static string NewId() => Guid.CreateVersion7().ToString("N");
 
-    private async Task<IResult> GetResponseAsync(HttpContext context, RequestDelegate endpoint, IdempotencyOptions options)
+    private async Task<IResult> GetResponseAsync(
+        HttpContext context,
+        RequestDelegate endpoint,
+        IdempotencyOptions options)
     {
         var keys = context.Request.Headers[Header];
         if (keys.Count == 0 && options.IsOptional)
@@ -112,7 +126,11 @@ internal sealed class IdempotentRequest(
         return await RunWithKeyAsync(context, endpoint, key, options).ConfigureAwait(false);
     }
 
-    private async Task<IResult> RunWithKeyAsync(HttpContext context, RequestDelegate endpoint, string key, IdempotencyOptions options)
+    private async Task<IResult> RunWithKeyAsync(
+        HttpContext context,
+        RequestDelegate endpoint,
+        string key,
+        IdempotencyOptions options)
     {
         if (context.Features.Get<IAntiforgeryValidationFeature>() is { IsValid: false })
         {
@@ -213,6 +231,7 @@ internal sealed class IdempotentRequest(
         {
             return IdempotencyProblems.InUse;
         }
+
         await using var release = lease.ConfigureAwait(false);
         var claim = await KeyClaim
             .TakeAsync(store, Claims, claimId, lease, newClaim, options.RetentionPeriod, aborted)
@@ -221,6 +240,7 @@ internal sealed class IdempotentRequest(
         {
             return IdempotencyProblems.Reused;
         }
+
         _id = claim.Stored.RequestId;
         using var work = CreateWork(options);
         _attempt = new RequestAttempt(context, store, work, claim, options, logger);
@@ -228,13 +248,16 @@ internal sealed class IdempotentRequest(
         {
             return response;
         }
+
         await claim.RenewAsync(options.RetentionPeriod, aborted).ConfigureAwait(false);
         return await _attempt.RunAsync(endpoint).ConfigureAwait(false);
     }
 
     private string PartitionOf(string id) => Claims.Layout.Tags[Claims.Layout.NumberOf(id)];
 
-    /// <summary>Returns a request id whose marks, and whose records with the same partitions, can commit together with a claim.</summary>
+    /// <summary>
+    /// Returns a request id whose marks, and whose records with the same partitions, can commit together with a claim.
+    /// </summary>
     private string NewIdInPartitionOf(string claimId)
     {
         var partition = PartitionOf(claimId);
@@ -243,6 +266,7 @@ internal sealed class IdempotentRequest(
         {
             id = NewId();
         }
+
         return id;
     }
 

@@ -4,10 +4,16 @@ namespace AspireRedis.AspNetCore.Idempotency;
 
 /// <summary>One attempt's hold on an idempotency key. The first attempt also chooses the request's id.</summary>
 /// <remarks>
-/// An endpoint that is one transaction has no lease, and stores its claim only when it ends. Both kinds of endpoint store the same data, so
-/// they recognize each other's keys, for example during a rolling upgrade.
+/// An endpoint that is one transaction has no lease, and stores its claim only when it ends. Both kinds of endpoint
+/// store the same data, so they recognize each other's keys, for example during a rolling upgrade.
 /// </remarks>
-internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, ILease? lease, IdempotencyClaim stored, bool isFirstAttempt)
+internal sealed class KeyClaim(
+    IRedisStore store,
+    RecordType type,
+    string id,
+    ILease? lease,
+    IdempotencyClaim stored,
+    bool isFirstAttempt)
 {
     public IdempotencyClaim Stored => stored;
 
@@ -15,9 +21,14 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
 
     /// <summary>Waits until no other request with the key is running. Returns null after the timeout.</summary>
     public static Task<ILease?> TryLockAsync(
-        ILeaseProvider leases, string partition, string id, TimeSpan timeout, CancellationToken cancellationToken)
+        ILeaseProvider leases,
+        string partition,
+        string id,
+        TimeSpan timeout,
+        CancellationToken cancellationToken)
     {
-        // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default after 10 s.
+        // The lock must survive a failover. After a crash, it must expire before a repetition stops waiting, by default
+        // after 10 s.
         var options = new LeaseOptions
         {
             WaitTimeout = timeout,
@@ -29,7 +40,12 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
 
     /// <summary>Stores a claim, unless the key already has one.</summary>
     public static async Task<KeyClaim> TakeAsync(
-        IRedisStore store, RecordType type, string id, ILease lease, IdempotencyClaim newClaim, TimeSpan period,
+        IRedisStore store,
+        RecordType type,
+        string id,
+        ILease lease,
+        IdempotencyClaim newClaim,
+        TimeSpan period,
         CancellationToken cancellationToken)
     {
         var options = new TransactionOptions { Leases = [lease] };
@@ -49,8 +65,13 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         }
     }
 
-    /// <summary>Returns the claim on a key, once it is durable; null if there is none. A new key costs only one read.</summary>
-    public static async Task<IdempotencyClaim?> FindAsync(IRedisStore store, string id, CancellationToken cancellationToken)
+    /// <summary>
+    /// Returns the claim on a key, once it is durable; null if there is none. A new key costs only one read.
+    /// </summary>
+    public static async Task<IdempotencyClaim?> FindAsync(
+        IRedisStore store,
+        string id,
+        CancellationToken cancellationToken)
     {
         if (await store.GetAsync<IdempotencyClaim>(id, cancellationToken).ConfigureAwait(false) is null)
         {
@@ -63,25 +84,31 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
             .ConfigureAwait(false);
     }
 
-    /// <summary>Restarts the retention period for a later attempt. Otherwise, the key could expire right after its commit.</summary>
+    /// <summary>
+    /// Restarts the retention period for a later attempt. Otherwise, the key could expire right after its commit.
+    /// </summary>
     public Task RenewAsync(TimeSpan period, CancellationToken cancellationToken)
     {
         if (isFirstAttempt)
         {
             return Task.CompletedTask;
         }
+
         return WriteUnderLeaseAsync(tx => tx.Set(id, stored, period), cancellationToken);
     }
 
     /// <summary>Runs the function of the final commit. Without a lease, also stores the claim in that commit.</summary>
     /// <exception cref="KeyTakenException">Another request has claimed the key first.</exception>
     public async Task<byte[]> RunFinalCommitAsync(
-        IRedisTransaction tx, Func<IRedisTransaction, Task<byte[]>> function, TimeSpan period)
+        IRedisTransaction tx,
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TimeSpan period)
     {
         if (lease is not null)
         {
             return await function(tx).ConfigureAwait(false);
         }
+
         ((IRawTransaction)tx).Prefetch(type.KeyOf(id));
         byte[] response;
         try
@@ -94,6 +121,7 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
             await ThrowIfTakenAsync(tx).ConfigureAwait(false);
             throw;
         }
+
         await ThrowIfTakenAsync(tx).ConfigureAwait(false);
         tx.Set(id, stored, period);
         return response;
@@ -113,7 +141,8 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         return TryChangeAsync(tx => tx.Set(id, stored with { Refusal = refusal }, period));
     }
 
-    // The last fencing token of a lock stays for a day. Commits check the holder instead, so each key would only waste this memory.
+    // The last fencing token of a lock stays for a day. Commits check the holder instead, so each key would only waste
+    // this memory.
     private static void DeleteFence(IRedisTransaction tx, ILease lease)
     {
         var fence = LeaseKeys.Of(lease.Resource).Fence;
@@ -146,6 +175,7 @@ internal sealed class KeyClaim(IRedisStore store, RecordType type, string id, IL
         {
             return false;
         }
+
         UnitOfWork.Suppress();
         if (lease is null)
         {

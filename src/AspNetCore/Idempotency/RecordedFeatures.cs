@@ -22,18 +22,40 @@ internal sealed class RecordedFeatures : IHttpResponseFeature, IHttpRequestLifet
 
     public bool IsAborted { get; private set; }
 
-    /// <summary>Gets a value indicating whether the body has begun. The application then cannot clear the response.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the body has begun. The application then cannot clear the response.
+    /// </summary>
     public bool HasStarted { get; private set; }
 
-    public int StatusCode { get => _response.StatusCode; set => _response.StatusCode = value; }
+    public int StatusCode
+    {
+        get => _response.StatusCode;
+        set => _response.StatusCode = value;
+    }
 
-    public string? ReasonPhrase { get => _response.ReasonPhrase; set => _response.ReasonPhrase = value; }
+    public string? ReasonPhrase
+    {
+        get => _response.ReasonPhrase;
+        set => _response.ReasonPhrase = value;
+    }
 
-    public IHeaderDictionary Headers { get => _response.Headers; set => _response.Headers = value; }
+    public IHeaderDictionary Headers
+    {
+        get => _response.Headers;
+        set => _response.Headers = value;
+    }
 
-    public Stream Body { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+    public Stream Body
+    {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
+    }
 
-    public CancellationToken RequestAborted { get => _lifetime.RequestAborted; set => _lifetime.RequestAborted = value; }
+    public CancellationToken RequestAborted
+    {
+        get => _lifetime.RequestAborted;
+        set => _lifetime.RequestAborted = value;
+    }
 
     public void OnStarting(Func<object, Task> callback, object state) => _onStarting.Push((callback, state));
 
@@ -52,6 +74,7 @@ internal sealed class RecordedFeatures : IHttpResponseFeature, IHttpRequestLifet
         {
             await next.Callback(next.State).ConfigureAwait(false);
         }
+
         HasStarted = true;
     }
 

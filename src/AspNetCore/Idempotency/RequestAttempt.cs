@@ -6,7 +6,9 @@ using Microsoft.Extensions.Primitives;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>Runs an endpoint, and ends the request with one commit: the endpoint's own, or one that stores its response.</summary>
+/// <summary>
+/// Runs an endpoint, and ends the request with one commit: the endpoint's own, or one that stores its response.
+/// </summary>
 /// <param name="context">The context of the request.</param>
 /// <param name="store">The store.</param>
 /// <param name="work">The writes of all attempts.</param>
@@ -14,7 +16,12 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="options">The endpoint's options.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
-    HttpContext context, IRedisStore store, RequestWork work, KeyClaim? claim, IdempotencyOptions options, ILogger logger)
+    HttpContext context,
+    IRedisStore store,
+    RequestWork work,
+    KeyClaim? claim,
+    IdempotencyOptions options,
+    ILogger logger)
 {
     // A client that gives up usually repeats its request, so the endpoint gets this time to finish.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(30);
@@ -40,19 +47,23 @@ internal sealed class RequestAttempt(
         {
             return null;
         }
+
         if (claim.Stored.Refusal is { } refusal)
         {
             return Replay(refusal);
         }
+
         var response = await FindCommitAsync().ConfigureAwait(false);
         if (response?.Durability is { } durability)
         {
-            // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the same servers.
+            // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the
+            // same servers.
             var transaction = new TransactionOptions { Durability = durability };
             await work
                 .FinishAsync(_ => Task.FromResult(response.ToBytes()), transaction, context.RequestAborted)
                 .ConfigureAwait(false);
         }
+
         return response;
     }
 
@@ -67,7 +78,9 @@ internal sealed class RequestAttempt(
         }
         catch (Exception e) when (_final is not null)
         {
-            logger.LogError(e, "The endpoint failed after its final commit. The client gets the response of that commit.");
+            logger.LogError(
+                e,
+                "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
         }
         catch (Exception e) when (!_isPassingThrough && !_mustKeepId && !e.IsRedisError())
@@ -76,16 +89,20 @@ internal sealed class RequestAttempt(
             {
                 return earlier;
             }
+
             throw;
         }
+
         if (_isPassingThrough)
         {
             return Results.Empty;
         }
+
         if (_final is not null)
         {
             return _final;
         }
+
         try
         {
             return await EndAsync(response).ConfigureAwait(false);
@@ -101,24 +118,32 @@ internal sealed class RequestAttempt(
     }
 
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        string name,
+        Func<IRedisTransaction, Task> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
     {
         if (options.IsOneTransaction)
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
+
         _mayHaveChanges = true;
         return work.OnceAsync(name, function, transaction, cancellationToken);
     }
 
     public Task<StoredResponse> CommitAsync<T>(
-        Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<T>> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
     {
         return work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
     }
 
     private async Task<StoredResponse> RenderAndCommitAsync<T>(
-        Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<T>> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
     {
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
@@ -163,6 +188,7 @@ internal sealed class RequestAttempt(
             {
                 throw new NoChangesException();
             }
+
             _mayHaveChanges = true;
             return response.ToBytes();
         }
@@ -200,6 +226,7 @@ internal sealed class RequestAttempt(
                 aborted.Token.ThrowIfCancellationRequested();
                 StoredResponse.ThrowIfInvalid(context.Response, body);
             }
+
             return StoredResponse.Of(context.Response, _inheritedHeaders, body);
         }
         finally
@@ -223,7 +250,9 @@ internal sealed class RequestAttempt(
         }
     }
 
-    /// <summary>Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.</summary>
+    /// <summary>
+    /// Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.
+    /// </summary>
     private async Task EndWithoutResponseAsync()
     {
         await work.Writes.EndAsync().ConfigureAwait(false);
@@ -235,13 +264,17 @@ internal sealed class RequestAttempt(
             {
                 return;
             }
+
             _final = ending;
         }
+
         throw new InvalidOperationException(
             "The request has already ended with a final commit, so it cannot send another response.");
     }
 
-    /// <summary>Ends the request without changes. Returns the response of another attempt if that one has ended it first.</summary>
+    /// <summary>
+    /// Ends the request without changes. Returns the response of another attempt if that one has ended it first.
+    /// </summary>
     private async Task<StoredResponse> EndAsync(StoredResponse response)
     {
         if (claim is null || IsTransient(response.Status))
@@ -258,17 +291,21 @@ internal sealed class RequestAttempt(
         return earlier ?? response;
     }
 
-    /// <summary>Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.</summary>
+    /// <summary>
+    /// Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.
+    /// </summary>
     /// <returns>The response to send if another request with this key was first; otherwise, null.</returns>
     private async Task<StoredResponse?> EndAfterExceptionAsync()
     {
-        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with the same key.
+        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with
+        // the same key.
         var badRequest = new StoredResponse(StatusCodes.Status400BadRequest, Headers: [], Body: []);
         var hasEnded = await TryEndWithoutChangesAsync(badRequest).ConfigureAwait(false);
         if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
         {
             return null;
         }
+
         try
         {
             // Without a lock, the endpoint may have failed only because it saw the changes of a duplicate.
@@ -280,7 +317,9 @@ internal sealed class RequestAttempt(
         }
     }
 
-    /// <summary>Makes the final commit. Returns null after success, or the response to send if another request was first.</summary>
+    /// <summary>
+    /// Makes the final commit. Returns null after success, or the response to send if another request was first.
+    /// </summary>
     private async Task<StoredResponse?> StoreAsync(
         Func<IRedisTransaction, Task<byte[]>> function,
         TransactionOptions? transaction = null,
@@ -315,13 +354,16 @@ internal sealed class RequestAttempt(
         }
     }
 
-    /// <summary>Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.</summary>
+    /// <summary>
+    /// Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.
+    /// </summary>
     private async Task<bool> TryEndWithoutChangesAsync(StoredResponse response)
     {
         if (claim is null || _mayHaveChanges || HasFullRetention(response.Status))
         {
             return false;
         }
+
         var ending = FreesKey(response.Status)
             ? claim.TryFreeAsync()
             : claim.TryRefuseAsync(response, options.ErrorRetentionPeriod!.Value);
@@ -330,6 +372,7 @@ internal sealed class RequestAttempt(
         {
             await work.Marks.ReleaseAsync(TimeSpan.Zero, default).ConfigureAwait(false);
         }
+
         return hasEnded;
     }
 

@@ -6,18 +6,26 @@ namespace AspireRedis.Coordination;
 
 /// <summary>Applies <c>RequireIdempotencyKey</c> to a controller, an action or an endpoint.</summary>
 /// <remarks>
-/// It overrides the options of a group. Without <c>AddRedisCoordination</c>, an action throws. A minimal endpoint cannot detect that, so
-/// prefer the method there.
+/// It overrides the options of a group. Without <c>AddRedisCoordination</c>, an action throws. A minimal endpoint
+/// cannot detect that, so prefer the method there.
 /// </remarks>
 [SuppressMessage("Design", "CA1033", Justification = "Only MVC calls the filter.")]
 [AttributeUsage(AttributeTargets.Class | AttributeTargets.Method)]
 public class RequireIdempotencyKeyAttribute : Attribute, IAuthorizationFilter
 {
     /// <inheritdoc cref="IdempotencyOptions.IsOptional"/>
-    public bool IsOptional { get => Options.IsOptional; set => Options.IsOptional = value; }
+    public bool IsOptional
+    {
+        get => Options.IsOptional;
+        set => Options.IsOptional = value;
+    }
 
     /// <inheritdoc cref="IdempotencyOptions.IsOneTransaction"/>
-    public bool IsOneTransaction { get => Options.IsOneTransaction; set => Options.IsOneTransaction = value; }
+    public bool IsOneTransaction
+    {
+        get => Options.IsOneTransaction;
+        set => Options.IsOneTransaction = value;
+    }
 
     /// <summary>Gets all options. Change them in the constructor of a derived attribute.</summary>
     protected internal IdempotencyOptions Options { get; } = new();

@@ -3,14 +3,20 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>Holds back the body of a response, so that it can be stored before it is sent. Not safe for concurrent use.</summary>
+/// <summary>
+/// Holds back the body of a response, so that it can be stored before it is sent. Not safe for concurrent use.
+/// </summary>
 /// <param name="context">The context whose response is recorded.</param>
-/// <param name="beforePassingThrough">Runs if the response cannot be stored. Unless it throws, the body is then sent directly.</param>
+/// <param name="beforePassingThrough">
+/// Runs if the response cannot be stored. Unless it throws, the body is then sent directly.
+/// </param>
 internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePassingThrough) : Stream
 {
     private const int MaxBytes = 1024 * 1024;
 
-    private readonly IHttpResponseBodyFeature _original = context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
+    private readonly IHttpResponseBodyFeature _original =
+        context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
+
     private readonly MemoryStream _buffer = new();
     private RecordedFeatures? _features;
     private bool _isUnbuffered;
@@ -24,9 +30,15 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
 
     public override long Length => throw new NotSupportedException();
 
-    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+    public override long Position
+    {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
+    }
 
-    /// <summary>Runs the code that writes the response, and returns the part of the body that has not been sent.</summary>
+    /// <summary>
+    /// Runs the code that writes the response, and returns the part of the body that has not been sent.
+    /// </summary>
     public async Task<byte[]> RecordAsync(RequestDelegate write)
     {
         using var features = new RecordedFeatures(context.Features);
@@ -43,6 +55,7 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
                 throw new InvalidOperationException(
                     "The response was aborted, so it may be incomplete and is not stored.");
             }
+
             return _buffer.ToArray();
         }
         finally
@@ -51,7 +64,9 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
         }
     }
 
-    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    public override async ValueTask WriteAsync(
+        ReadOnlyMemory<byte> buffer,
+        CancellationToken cancellationToken = default)
     {
         var target = await ChooseTargetAsync(buffer.Length).ConfigureAwait(false);
         await target.WriteAsync(buffer, cancellationToken).ConfigureAwait(false);
@@ -91,6 +106,7 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
         {
             return _original.Stream;
         }
+
         await _features!.StartAsync().ConfigureAwait(false);
         var contentType = context.Response.ContentType ?? "";
         var isEventStream = contentType.StartsWith("text/event-stream", StringComparison.OrdinalIgnoreCase);
@@ -98,6 +114,7 @@ internal sealed class ResponseRecorder(HttpContext context, Func<Task> beforePas
         {
             return _buffer;
         }
+
         await beforePassingThrough().ConfigureAwait(false);
         _isPassingThrough = true;
         _original.DisableBuffering();

@@ -13,10 +13,16 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <summary>Converts the result of a final commit to a response, as ASP.NET Core would.</summary>
 internal static class ResultRenderer
 {
-    /// <summary>Renders a result for the real request, but leaves the real response unchanged, because the commit can still fail.</summary>
+    /// <summary>
+    /// Renders a result for the real request, but leaves the real response unchanged, because the commit can still
+    /// fail.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The response cannot be stored.</exception>
     public static async Task<StoredResponse> RenderAsync(
-        object? result, HttpContext context, Dictionary<string, StringValues> inherited, CancellationToken cancellationToken)
+        object? result,
+        HttpContext context,
+        Dictionary<string, StringValues> inherited,
+        CancellationToken cancellationToken)
     {
         var copy = CopyContext(context, cancellationToken);
         using var recorder = new ResponseRecorder(copy, RejectUnstorableResponseAsync);
@@ -57,6 +63,7 @@ internal static class ResultRenderer
         {
             return minimal.ExecuteAsync(context);
         }
+
         var action = context.GetEndpoint()?.Metadata.GetMetadata<ActionDescriptor>();
         if (action is not null || result is IActionResult)
         {

@@ -20,7 +20,9 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
     /// <summary>Gets the durability requested by the final commit; null for the default.</summary>
     public Durability? Durability { get; init; }
 
-    /// <summary>Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.</summary>
+    /// <summary>
+    /// Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.
+    /// </summary>
     [JsonIgnore]
     public StringValues Cookies { get; init; }
 
@@ -86,11 +88,13 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
         {
             return IdempotencyProblems.Forgotten.ExecuteAsync(httpContext);
         }
+
         response.StatusCode = Status;
         foreach (var (name, values) in Headers)
         {
             response.Headers[name] = new StringValues(values);
         }
+
         response.Headers.SetCookie = response.Headers.SetCookie.Union(Cookies).ToArray();
 
         // Middleware can add problem details to an empty response only if nothing has been written.
@@ -113,7 +117,9 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
 /// <summary>The first request with an idempotency key.</summary>
 /// <param name="RequestId">The id under which the named writes and the final commit are remembered.</param>
 /// <param name="Fingerprint">The hash of the method, the URL and the content.</param>
-/// <param name="Refusal">The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.</param>
+/// <param name="Refusal">
+/// The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.
+/// </param>
 internal sealed record IdempotencyClaim(string RequestId, string Fingerprint, StoredResponse? Refusal = null);
 
 [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]

@@ -10,7 +10,8 @@ internal sealed class FieldMask(ISet<string> names)
 {
     public const string Hidden = "[hidden]";
 
-    // Replaces a secret while an error is redacted. Hidden itself is unsuitable, because the next secret could match a part of it.
+    // Replaces a secret while an error is redacted. Hidden itself is unsuitable, because the next secret could match a
+    // part of it.
     private const string Placeholder = "\uFFFF";
 
     // Replacing shorter values would garble error messages.
@@ -22,7 +23,9 @@ internal sealed class FieldMask(ISet<string> names)
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
-    /// <summary>Returns whether an event contains a text, or has a field with a value if the search is <c>name=value</c>.</summary>
+    /// <summary>
+    /// Returns whether an event contains a text, or has a field with a value if the search is <c>name=value</c>.
+    /// </summary>
     /// <remarks>Hidden values never match. Otherwise, a viewer could guess them character by character.</remarks>
     public bool Matches(StoredEvent stored, string? search)
     {
@@ -196,7 +199,9 @@ internal sealed class FieldMask(ISet<string> names)
     /// <summary>The hidden values of one event.</summary>
     private sealed class Secrets : List<string>
     {
-        /// <summary>Gets or sets a value indicating whether some values are unknown, because their JSON cannot be parsed.</summary>
+        /// <summary>
+        /// Gets or sets a value indicating whether some values are unknown, because their JSON cannot be parsed.
+        /// </summary>
         public bool AreInBrokenJson { get; set; }
     }
 }

@@ -4,41 +4,45 @@ namespace AspireRedis.Coordination;
 public sealed class OperatorPageOptions
 {
     /// <summary>
-    /// Gets or sets the authorization policy for viewing the page. Users who act must meet it too. Null, the default, means
-    /// <see cref="ActionPolicy"/>.
+    /// Gets or sets the authorization policy for viewing the page. Users who act must meet it too. Null, the default,
+    /// means <see cref="ActionPolicy"/>.
     /// </summary>
     public string? ViewPolicy { get; set; }
 
     /// <summary>
-    /// Gets or sets the authorization policy for actions, such as requeuing an event. If only <see cref="ViewPolicy"/> is set, nobody may
-    /// act. Default: null.
+    /// Gets or sets the authorization policy for actions, such as requeuing an event. If only <see cref="ViewPolicy"/>
+    /// is set, nobody may act. Default: null.
     /// </summary>
     public string? ActionPolicy { get; set; }
 
     /// <summary>
-    /// Gets or sets a value indicating whether the page asks for a key or token, and sends it as <c>Authorization: Bearer</c>. Anyone can
-    /// then load its static files, which contain no data. Default: false, for applications whose users sign in with a cookie.
+    /// Gets or sets a value indicating whether the page asks for a key or token, and sends it as <c>Authorization:
+    /// Bearer</c>. Anyone can then load its static files, which contain no data. Default: false, for applications whose
+    /// users sign in with a cookie.
     /// </summary>
     public bool AsksForToken { get; set; }
 
     /// <summary>
-    /// Gets the names of the properties and headers whose values the page does not show, search or edit. They apply at any depth of the
-    /// events and records of all services, ignoring case. The ids of events and timers are always visible. Default: none.
+    /// Gets the names of the properties and headers whose values the page does not show, search or edit. They apply at
+    /// any depth of the events and records of all services, ignoring case. The ids of events and timers are always
+    /// visible. Default: none.
     /// </summary>
     public ISet<string> HiddenFields { get; } = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>
-    /// Gets the names of the record types that the story of an id shows, such as <c>order</c>. They may belong to any service.
-    /// Default: none.
+    /// Gets the names of the record types that the story of an id shows, such as <c>order</c>. They may belong to any
+    /// service. Default: none.
     /// </summary>
     public ISet<string> Records { get; } = new SortedSet<string>(StringComparer.Ordinal);
 
     /// <summary>
-    /// Gets or sets the URL to which the page appends a trace id, to link to the trace; null for no links. Default: the setting
-    /// <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
+    /// Gets or sets the URL to which the page appends a trace id, to link to the trace; null for no links. Default: the
+    /// setting <c>Operations:TraceUrl</c>, which <c>WithOperatorPage</c> provides in an AppHost.
     /// </summary>
     public Uri? TraceUrl { get; set; }
 
-    /// <summary>Gets or sets the connection name of the deployment to show. Null, the default, means the first deployment.</summary>
+    /// <summary>
+    /// Gets or sets the connection name of the deployment to show. Null, the default, means the first deployment.
+    /// </summary>
     public string? ConnectionName { get; set; }
 }

@@ -10,7 +10,9 @@ using Microsoft.Extensions.Logging;
 
 namespace AspireRedis.AspNetCore.Operations;
 
-/// <summary>Answers every request of the page: checks its access, logs actions, and turns errors into problem details.</summary>
+/// <summary>
+/// Answers every request of the page: checks its access, logs actions, and turns errors into problem details.
+/// </summary>
 internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory loggers)
 {
     // With Trusted Types, the browser refuses to turn any text into markup, even if the page has a bug.
@@ -20,8 +22,8 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
 
     private const string CrossSiteError = "Pages from other sites may not make changes here.";
 
-    // The page does not use the JSON options of the application. It rejects unknown properties, because a misspelt search would select
-    // all dead letters.
+    // The page does not use the JSON options of the application. It rejects unknown properties, because a misspelt
+    // search would select all dead letters.
     private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
     {
         UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow,
@@ -47,7 +49,9 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
             ?? user.FindFirstValue("sub");
     }
 
-    /// <summary>Returns whether an exception is about the state of Redis, so that the operator should see its message.</summary>
+    /// <summary>
+    /// Returns whether an exception is about the state of Redis, so that the operator should see its message.
+    /// </summary>
     public static bool IsRedisProblem(Exception e) => e.IsRedisError() || e is PartitionException;
 
     public Task<bool> MayActAsync(HttpContext context) => IsAuthorizedAsync(context, options.ActionPolicy);
@@ -174,7 +178,9 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         }
     }
 
-    private async Task<IResult> RunActionAsync<T>(HttpContext context, Func<string, T, CancellationToken, Task<object>> changeAsync)
+    private async Task<IResult> RunActionAsync<T>(
+        HttpContext context,
+        Func<string, T, CancellationToken, Task<object>> changeAsync)
         where T : class
     {
         var action = (string)context.Request.RouteValues["action"]!;
@@ -226,7 +232,9 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
             outcome);
     }
 
-    /// <summary>Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.</summary>
+    /// <summary>
+    /// Repeats the check of the middleware, which <c>AllowAnonymous</c> on a surrounding route group would turn off.
+    /// </summary>
     private async Task<bool> IsAuthorizedAsync(HttpContext context, string? policy)
     {
         if (options.ViewPolicy is null)

@@ -2,7 +2,9 @@ using AspireRedis.Coordination;
 
 namespace AspireRedis.AspNetCore.Operations;
 
-/// <summary>The streams and jobs that one request may use: those of this instance, and those that other instances have reported.</summary>
+/// <summary>
+/// The streams and jobs that one request may use: those of this instance, and those that other instances have reported.
+/// </summary>
 internal sealed class PageScope
 {
     private readonly DeploymentRoot _root;
@@ -12,14 +14,19 @@ internal sealed class PageScope
         _root = root;
         Instances = instances;
         Failure = failure;
-        var streams = instances.SelectMany(instance => instance.Streams);
-        Events = root.Types.Events.With(streams.Select(stream => new EventStream(stream.Name, stream.Partitions)));
+
+        var streams = instances
+            .SelectMany(instance => instance.Streams)
+            .Select(stream => new EventStream(stream.Name, stream.Partitions));
+        Events = root.Types.Events.With(streams);
     }
 
     /// <summary>Gets the running instances, and the last instance of each service that has no running one.</summary>
     public List<InstanceReport> Instances { get; }
 
-    /// <summary>Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.</summary>
+    /// <summary>
+    /// Gets the reason why <see cref="Instances"/> may be incomplete or out of date; null if there is none.
+    /// </summary>
     public string? Failure { get; }
 
     public EventTypes Events { get; }
@@ -28,16 +35,17 @@ internal sealed class PageScope
 
     public RedisConsumerGroups Groups => _root.Redis.CreateConsumerGroups(Events, _root.Store);
 
-    public RedisDeadLetters Letters => _root.Redis.CreateDeadLetters(Events, _root.Store);
+    public RedisDeadLetters DeadLetters => _root.Redis.CreateDeadLetters(Events, _root.Store);
 
     public RecurringJobs Jobs
     {
         get
         {
-            var jobs = new RecurringJobs(_root.JobService, _root.JobStore, _root.Backend.JobClock);
-            jobs.OfOtherServices = Instances.SelectMany(instance => instance.Jobs).Select(job => new JobDefinition(
-                job.Name, typeof(IRecurringJob), null, new() { OverdueAfter = job.OverdueAfter, FreesMemory = job.FreesMemory }));
-            return jobs;
+            var reported = Instances.SelectMany(instance => instance.Jobs);
+            return new RecurringJobs(_root.JobService, _root.JobStore, _root.Backend.JobClock)
+            {
+                OfOtherServices = reported.Select(DefinitionOf),
+            };
         }
     }
 
@@ -48,19 +56,42 @@ internal sealed class PageScope
         try
         {
             var stored = await reporter.ReadAllAsync(cancellationToken).ConfigureAwait(false);
-            var all = stored.Where(report => report.Id != own.Id).OrderByDescending(report => report.At).Prepend(own).ToList();
+            var all = stored
+                .Where(report => report.Id != own.Id)
+                .OrderByDescending(report => report.At)
+                .Prepend(own)
+                .ToList();
             var running = all.FindAll(report => report.IsRunning);
             var stopped = all.ExceptBy(running.Select(report => report.Service), report => report.Service);
             return new PageScope(root, [.. running, .. stopped], reporter.Failure);
         }
-        catch (Exception e) when (PageGate.IsOfRedis(e))
+        catch (Exception e) when (PageGate.IsRedisProblem(e))
         {
             // The health checks of this instance explain the outage.
             return new PageScope(root, [own], e.Message);
         }
     }
 
-    /// <summary>Limits the page to the streams that a service uses, so that it cannot read other data in the same Redis.</summary>
-    public string KnownStream(string? name) => Events.Streams.Any(stream => stream.Name == name) ? name!
-        : throw PageProblem.NotFound($"No service has reported a stream named '{name}'. {Failure}".TrimEnd());
+    /// <summary>
+    /// Limits the page to the streams that a service uses, so that it cannot read other data in the same Redis.
+    /// </summary>
+    public string KnownStream(string? name)
+    {
+        if (name is null || !Events.Streams.Any(stream => stream.Name == name))
+        {
+            throw PageProblem.NotFound($"No service has reported a stream named '{name}'. {Failure}".TrimEnd());
+        }
+
+        return name;
+    }
+
+    private static JobDefinition DefinitionOf(JobReport job)
+    {
+        var options = new RecurringJobOptions
+        {
+            OverdueAfter = job.OverdueAfter,
+            FreesMemory = job.FreesMemory,
+        };
+        return new JobDefinition(job.Name, typeof(IRecurringJob), null, options);
+    }
 }

@@ -19,13 +19,14 @@ public static class RateLimitPolicyExtensions
 {
     /// <summary>
     /// Adds a rate limiting policy for each section in <c>RateLimits</c>. A section contains the settings of a
-    /// <see cref="TokenBucketLimit"/>, and its name is the policy name for <c>RequireRateLimiting</c>. All instances of the service share
-    /// the limits. Each signed-in user has a separate limit. For anonymous callers, each IP address has one.
+    /// <see cref="TokenBucketLimit"/>, and its name is the policy name for <c>RequireRateLimiting</c>. All instances of
+    /// the service share the limits. Each signed-in user has a separate limit. For anonymous callers, each IP address
+    /// has one.
     /// </summary>
     /// <remarks>
-    /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after <c>UseAuthentication</c>. The application
-    /// fails to start if a section lacks a required setting, or if an endpoint requires a policy that does not exist. To disable all
-    /// limits, set <c>RateLimits:Enabled</c> to false.
+    /// The application also needs <c>AddRedisCoordination</c>, and <c>UseRateLimiter</c> after
+    /// <c>UseAuthentication</c>. The application fails to start if a section lacks a required setting, or if an
+    /// endpoint requires a policy that does not exist. To disable all limits, set <c>RateLimits:Enabled</c> to false.
     /// <para>This method also keeps a limiter of .NET in <c>GlobalLimiter</c> from counting a request twice.</para>
     /// </remarks>
     /// <typeparam name="TBuilder">The type of the host builder.</typeparam>
@@ -109,21 +110,23 @@ public static class RateLimitPolicyExtensions
         {
             return $"user {user}";
         }
+
         var address = context.Connection.RemoteIpAddress;
         if (address is not { AddressFamily: AddressFamily.InterNetworkV6, IsIPv4MappedToIPv6: false })
         {
             return $"{address?.MapToIPv4()}";
         }
 
-        // Internet providers assign a whole /64 network to each customer, who could otherwise use many addresses to avoid the limit.
+        // Internet providers assign a whole /64 network to each customer, who could otherwise use many addresses to
+        // avoid the limit.
         var network = address.GetAddressBytes();
         network.AsSpan(8).Clear();
         return $"{new IPAddress(network)}/64";
     }
 
     /// <summary>
-    /// Makes the application fail at startup if a policy is missing. Otherwise, ASP.NET Core would respond to each request for the endpoint
-    /// with status 500.
+    /// Makes the application fail at startup if a policy is missing. Otherwise, ASP.NET Core would respond to each
+    /// request for the endpoint with status 500.
     /// </summary>
     private sealed class PolicyCheck(IOptions<RateLimiterOptions> options) : IStartupFilter
     {

@@ -8,25 +8,29 @@ using Microsoft.Extensions.Primitives;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Provides extension methods that inform HTTP callers about rate limits. The methods set the headers <c>RateLimit-Policy</c> and
-/// <c>RateLimit</c>, and return problem details for rejected requests (draft-ietf-httpapi-ratelimit-headers-11).
+/// Provides extension methods that inform HTTP callers about rate limits. The methods set the headers
+/// <c>RateLimit-Policy</c> and <c>RateLimit</c>, and return problem details for rejected requests
+/// (draft-ietf-httpapi-ratelimit-headers-11).
 /// </summary>
 public static class RateLimitResponseExtensions
 {
     /// <summary>The problem details <c>type</c> for a request that exceeds the limit (status 429).</summary>
     public const string QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded";
 
-    /// <summary>The problem details <c>type</c> for a request that is rejected because Redis is unavailable (status 503).</summary>
+    /// <summary>
+    /// The problem details <c>type</c> for a request that is rejected because Redis is unavailable (status 503).
+    /// </summary>
     public const string TemporaryReducedCapacity =
         "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
 
     /// <summary>
-    /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy are replaced.
-    /// Does nothing if the lease comes from another library's limiter.
+    /// Adds a lease's headers to the response, and keeps those of other policies. Earlier headers of the same policy
+    /// are replaced. Does nothing if the lease comes from another library's limiter.
     /// </summary>
     /// <remarks>
-    /// In the header, <c>r</c> is the number of remaining requests, and <c>t</c> is a time in seconds. A client that distributes its
-    /// requests evenly over this time stays within the limit. The time is never longer than <c>Retry-After</c>.
+    /// In the header, <c>r</c> is the number of remaining requests, and <c>t</c> is a time in seconds. A client that
+    /// distributes its requests evenly over this time stays within the limit. The time is never longer than
+    /// <c>Retry-After</c>.
     /// </remarks>
     /// <param name="response">The response. Headers that were already sent are not changed.</param>
     /// <param name="lease">The lease, whether it was acquired or not.</param>
@@ -65,8 +69,8 @@ public static class RateLimitResponseExtensions
     }
 
     /// <summary>
-    /// Returns the response for a rejected request. The status is 429, or 503 if the limit could not be checked because Redis is
-    /// unavailable. If the time is known, the response has a <c>Retry-After</c> header. Use this method in
+    /// Returns the response for a rejected request. The status is 429, or 503 if the limit could not be checked because
+    /// Redis is unavailable. If the time is known, the response has a <c>Retry-After</c> header. Use this method in
     /// <c>RateLimiterOptions.OnRejected</c> or in an endpoint filter.
     /// </summary>
     /// <param name="lease">The lease that was not acquired.</param>
@@ -84,12 +88,13 @@ public static class RateLimitResponseExtensions
     }
 
     /// <summary>
-    /// Returns a limiter that works like <paramref name="limiter"/>, but also adds its headers to the response for every request. Use it
-    /// for <c>RateLimiterOptions.GlobalLimiter</c>. <c>OnRejected</c> cannot add these headers to every response, because ASP.NET Core
-    /// calls it only for rejected requests.
+    /// Returns a limiter that works like <paramref name="limiter"/>, but also adds its headers to the response for
+    /// every request. Use it for <c>RateLimiterOptions.GlobalLimiter</c>. <c>OnRejected</c> cannot add these headers to
+    /// every response, because ASP.NET Core calls it only for rejected requests.
     /// </summary>
     /// <param name="limiter">The limiter.</param>
-    public static PartitionedRateLimiter<HttpContext> WithResponseFields(this PartitionedRateLimiter<HttpContext> limiter)
+    public static PartitionedRateLimiter<HttpContext> WithResponseFields(
+        this PartitionedRateLimiter<HttpContext> limiter)
     {
         ArgumentNullException.ThrowIfNull(limiter);
         return new AsyncOnlyLimiter(limiter, static (context, lease) => context.Response.AddRateLimit(lease));
@@ -118,7 +123,9 @@ public static class RateLimitResponseExtensions
         return lease.TryGetMetadata(MetadataName.RetryAfter, out var delay) ? Seconds(delay) : null;
     }
 
-    /// <summary>Returns the time in seconds, rounded up and at least 1, so that clients never retry too early.</summary>
+    /// <summary>
+    /// Returns the time in seconds, rounded up and at least 1, so that clients never retry too early.
+    /// </summary>
     private static long Seconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));
 
     private sealed class Rejection(ProblemHttpResult problem, long? retryAfter) : IResult
@@ -129,6 +136,7 @@ public static class RateLimitResponseExtensions
             {
                 httpContext.Response.Headers.RetryAfter = seconds.ToString(CultureInfo.InvariantCulture);
             }
+
             return problem.ExecuteAsync(httpContext);
         }
     }
