@@ -1,5 +1,4 @@
 using AspireRedis.Coordination;
-using Microsoft.AspNetCore.Http;
 
 namespace AspireRedis.AspNetCore.Operations;
 
