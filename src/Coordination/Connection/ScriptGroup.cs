@@ -8,21 +8,23 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Runs a script. While a call is in progress, later calls are combined into groups, and each group is sent as a single command. This saves
-/// most of the client's work per call, and some of the server's.
+/// Runs a script. While a call is in progress, later calls are combined into groups, and each group is sent as a single
+/// command. This saves most of the client's work per call, and some of the server's.
 /// </summary>
 /// <remarks>
-/// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent together, in order of
-/// arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same slot are combined.
+/// No call waits for the reply to another one. A call that arrives alone is sent immediately. Other calls are sent
+/// together, in order of arrival, as soon as a thread-pool thread is free. In a Redis Cluster, only calls for the same
+/// slot are combined.
 /// <para>
-/// An error in one call fails only that call; see <c>each-call.lua</c>. If the reply to a group is lost, the group is retried only if the
-/// script is repeatable.
+/// An error in one call fails only that call; see <call>each-call.lua</call>. If the reply to a group is lost, the
+/// group is retried only if the script is repeatable.
 /// </para>
 /// Safe for concurrent use.
 /// </remarks>
 /// <param name="script">
-/// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies, or just the reply
-/// if there is only one call. All calls must have the same number of keys and the same number of arguments.
+/// A script that accepts the keys and arguments of several calls, one call after another. It returns a list of replies,
+/// or just the reply if there is only one call. All calls must have the same number of keys and the same number of
+/// arguments.
 /// </param>
 internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 {
@@ -30,7 +32,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     private const int MaxCalls = 64;
 
     private readonly ConcurrentQueue<Call> _queue = new();
-    private int _underWay;
+    private int _pendingCalls;
     private int _scheduled;
 
     // A proxy can look like a single server, but still require that the keys of a script are in one slot.
@@ -46,14 +48,15 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     /// <summary>Sends the calls that have arrived since the last group.</summary>
     public void Execute()
     {
-        var calls = new List<Call>(Math.Min(MaxCalls, _underWay));
-        while (calls.Count < MaxCalls && _queue.TryDequeue(out var call))
+        var calls = new List<Call>(Math.Min(MaxCalls, _pendingCalls));
+        while (calls.Count < MaxCalls && _queue.TryDequeue(out var next))
         {
-            calls.Add(call);
+            calls.Add(next);
         }
+
         if (calls.Count > 1 && (_needsOneSlot || calls[0].Deployment.IsCluster))
         {
-            foreach (var sameSlot in calls.GroupBy(static c => KeySlot.Of(c.Keys[0])).ToList())
+            foreach (var sameSlot in calls.GroupBy(static call => KeySlot.Of(call.Keys[0])).ToList())
             {
                 _ = SendAsync([.. sameSlot]);
             }
@@ -62,6 +65,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         {
             _ = SendAsync(calls);
         }
+
         // Reset this only after sending the calls. Otherwise, later calls could overtake them.
         Interlocked.Exchange(ref _scheduled, 0);
         if (!_queue.IsEmpty)
@@ -72,10 +76,11 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 
     private ValueTask<RedisResult> QueueAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
     {
-        if (Interlocked.Increment(ref _underWay) == 1)
+        if (Interlocked.Increment(ref _pendingCalls) == 1)
         {
             return CallAloneAsync(deployment, keys, arguments);
         }
+
         var call = new Call(deployment, keys, arguments);
         _queue.Enqueue(call);
         Schedule();
@@ -95,7 +100,10 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<RedisResult> CallAloneAsync(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
+    private async ValueTask<RedisResult> CallAloneAsync(
+        RedisDeployment deployment,
+        RedisKey[] keys,
+        RedisValue[] arguments)
     {
         try
         {
@@ -103,7 +111,7 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         }
         finally
         {
-            Interlocked.Decrement(ref _underWay);
+            Interlocked.Decrement(ref _pendingCalls);
         }
     }
 
@@ -114,38 +122,49 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
             await SendAloneAsync(calls[0]).ConfigureAwait(false);
             return;
         }
+
         try
         {
-            RedisKey[] keys = [.. calls.SelectMany(static c => c.Keys)];
-            var replies = await RunAsync(calls[0].Deployment, keys, [.. calls.SelectMany(static c => c.Arguments)]).ConfigureAwait(false);
+            RedisKey[] keys = [.. calls.SelectMany(static call => call.Keys)];
+            RedisValue[] arguments = [.. calls.SelectMany(static call => call.Arguments)];
+            var replies = await RunAsync(calls[0].Deployment, keys, arguments).ConfigureAwait(false);
             for (var i = 0; i < calls.Count; i++)
             {
                 Complete(calls[i], replies[i]);
             }
         }
-        catch (Exception e) when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
+        catch (Exception e)
+            when (e is RedisServerException or ArgumentException && RedisFailure.Of(e) == RedisFailureKind.Final)
         {
             // The group was refused as a whole, for example because the user has no permission for one of its keys.
             _needsOneSlot |= e.HasCode("CROSSSLOT");
-            calls.ForEach(call => _ = SendAloneAsync(call));
+            foreach (var call in calls)
+            {
+                _ = SendAloneAsync(call);
+            }
         }
         catch (Exception e)
         {
-            Interlocked.Add(ref _underWay, -calls.Count);
-            calls.ForEach(call => call.Completion.SetException(e));
+            Interlocked.Add(ref _pendingCalls, -calls.Count);
+            foreach (var call in calls)
+            {
+                call.Completion.SetException(e);
+            }
         }
     }
 
     private void Complete(Call call, RedisResult reply)
     {
-        var error = reply.Length == 2 && (string?)reply[0] == "failed" ? RedisFailure.OfReply((string)reply[1]!) : null;
+        var hasFailed = reply.Length == 2 && (string?)reply[0] == "failed";
+        var error = hasFailed ? RedisFailure.OfReply((string)reply[1]!) : null;
         if (error is not null && (script.Repeatable || RedisFailure.Of(error) == RedisFailureKind.NotApplied))
         {
             // Alone, the call is retried during a failover, and otherwise fails with the usual exception.
             _ = SendAloneAsync(call);
             return;
         }
-        Interlocked.Decrement(ref _underWay);
+
+        Interlocked.Decrement(ref _pendingCalls);
         if (error is null)
         {
             call.Completion.SetResult(reply);
@@ -160,7 +179,8 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
     {
         try
         {
-            call.Completion.SetResult(await CallAloneAsync(call.Deployment, call.Keys, call.Arguments).ConfigureAwait(false));
+            var reply = await CallAloneAsync(call.Deployment, call.Keys, call.Arguments).ConfigureAwait(false);
+            call.Completion.SetResult(reply);
         }
         catch (Exception e)
         {
@@ -168,7 +188,8 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
         }
     }
 
-    private sealed class Call(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments) : IValueTaskSource<RedisResult>
+    private sealed class Call(RedisDeployment deployment, RedisKey[] keys, RedisValue[] arguments)
+        : IValueTaskSource<RedisResult>
     {
         // Without this, one caller's code would run before the other callers get their replies.
         public ManualResetValueTaskSourceCore<RedisResult> Completion = new() { RunContinuationsAsynchronously = true };
@@ -183,7 +204,11 @@ internal sealed class ScriptGroup(RedisScript script) : IThreadPoolWorkItem
 
         public ValueTaskSourceStatus GetStatus(short token) => Completion.GetStatus(token);
 
-        public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags)
+        public void OnCompleted(
+            Action<object?> continuation,
+            object? state,
+            short token,
+            ValueTaskSourceOnCompletedFlags flags)
             => Completion.OnCompleted(continuation, state, token, flags);
     }
 }

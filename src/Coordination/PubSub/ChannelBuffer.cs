@@ -3,8 +3,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The messages and gaps that are waiting for the handler, in order. When the buffer is full, it drops new messages and counts them in a
-/// gap. Safe for concurrent use by several writers and one reader.
+/// The messages and gaps that are waiting for the handler, in order. When the buffer is full, it drops new messages and
+/// counts them in a gap. Safe for concurrent use by several writers and one reader.
 /// </summary>
 #pragma warning disable CA1001 // A semaphore without a wait handle has nothing to dispose.
 internal sealed class ChannelBuffer(int capacity)
@@ -36,6 +36,7 @@ internal sealed class ChannelBuffer(int capacity)
                 Enqueue(new Item(payload, null));
                 return true;
             }
+
             AddGap(ChannelGapReason.Overflow, 1);
             return false;
         }
@@ -64,12 +65,17 @@ internal sealed class ChannelBuffer(int capacity)
         lock (_lock)
         {
             var item = _items.Dequeue();
-            _messages -= item.Gap is null ? 1 : 0;
+            if (item.Gap is null)
+            {
+                _messages--;
+            }
+
             _bytes -= item.Payload.Length();
             if (ReferenceEquals(item, _last))
             {
                 _last = null;
             }
+
             return (item.Payload, item.Gap);
         }
     }
@@ -90,6 +96,7 @@ internal sealed class ChannelBuffer(int capacity)
         {
             return;
         }
+
         _items.Enqueue(item);
         _last = item;
         _available.Release();

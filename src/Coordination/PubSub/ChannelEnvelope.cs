@@ -5,8 +5,8 @@ using System.Text.Json;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Converts messages to and from JSON objects. The metadata properties have the same names as in streams, and <c>data</c> contains the
-/// message itself.
+/// Converts messages to and from JSON objects. The metadata properties have the same names as in streams, and
+/// <c>data</c> contains the message itself.
 /// </summary>
 internal static class ChannelEnvelope
 {
@@ -25,32 +25,44 @@ internal static class ChannelEnvelope
             JsonSerializer.Serialize(writer, value, channel.Json);
             writer.WriteEndObject();
         }
+
         return buffer.WrittenSpan.ToArray();
     }
 
     /// <exception cref="StreamDecodeException">The payload is not a valid message for this channel.</exception>
-    public static (object Message, string Id, ActivityContext Publisher) Read(ChannelType channel, ReadOnlyMemory<byte> payload)
+    public static (object Message, string Id, ActivityContext Publisher) Read(
+        ChannelType channel,
+        ReadOnlyMemory<byte> payload)
     {
         try
         {
             using var document = JsonDocument.Parse(payload);
             var root = document.RootElement;
-            if (Text(root, StreamFields.EventType) is var type && type != channel.Name)
+            var type = Text(root, StreamFields.EventType);
+            if (type != channel.Name)
             {
                 throw new StreamDecodeException($"unknown message type '{type}'");
             }
-            var value = root.GetProperty(Data).Deserialize(channel.Json) ?? throw new StreamDecodeException("the message is empty");
-            ActivityContext.TryParse(
-                Text(root, StreamFields.TraceParent), Text(root, StreamFields.TraceState), isRemote: true, out var context);
+
+            var value = root.GetProperty(Data).Deserialize(channel.Json)
+                ?? throw new StreamDecodeException("the message is empty");
+            var traceParent = Text(root, StreamFields.TraceParent);
+            var traceState = Text(root, StreamFields.TraceState);
+            ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
             return (value, Text(root, StreamFields.EventId) ?? "", context);
         }
-        catch (Exception e)
-            when (e is JsonException or KeyNotFoundException or InvalidOperationException or NotSupportedException or FormatException)
+        catch (Exception e) when (e is JsonException
+            or KeyNotFoundException
+            or InvalidOperationException
+            or NotSupportedException
+            or FormatException)
         {
             throw new StreamDecodeException($"'{channel.Name}' cannot be read: {e.Message}");
         }
     }
 
     private static string? Text(JsonElement root, string name)
-        => root.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String ? value.GetString() : null;
+        => root.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String
+            ? value.GetString()
+            : null;
 }

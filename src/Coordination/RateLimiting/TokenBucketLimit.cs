@@ -4,20 +4,22 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Limits permits with a token bucket that is refilled at a constant rate. In any period <c>t</c>, callers can acquire at most
-/// <c>TokenLimit + TokensPerPeriod * t / ReplenishmentPeriod</c> permits. The algorithm is GCRA (ITU-T I.371, annex A). Redis stores six
-/// numbers per partition.
+/// Limits permits with a token bucket that is refilled at a constant rate. In any period <c>t</c>, callers can acquire
+/// at most <c>TokenLimit + TokensPerPeriod * t / ReplenishmentPeriod</c> permits. The algorithm is GCRA (ITU-T I.371,
+/// annex A). Redis stores six numbers per partition.
 /// </summary>
 public sealed record TokenBucketLimit : TimedRateLimit
 {
-    private const int LongestDays = 3660;
+    private const int MaxRefillDays = 3660;
 
     private static readonly RedisScript s_script = RedisScript.Load<TokenBucketLimit>("token-bucket");
 
     /// <summary>Gets the capacity of the bucket, which is also the largest possible burst. At least 1.</summary>
     public required int TokenLimit { get; init; }
 
-    /// <summary>Gets the number of tokens to add per period, at least 1. They are added one by one during the period.</summary>
+    /// <summary>
+    /// Gets the number of tokens to add per period, at least 1. They are added one by one during the period.
+    /// </summary>
     public required int TokensPerPeriod { get; init; }
 
     /// <summary>Gets the length of the replenishment period, from 10 ms to 366 days. Default 1 s.</summary>
@@ -36,7 +38,8 @@ public sealed record TokenBucketLimit : TimedRateLimit
 
     internal override RateLimiter CreateLocal()
     {
-        // .NET adds all tokens of a period at once, whereas Redis adds them one by one. Short periods make this difference small.
+        // .NET adds all tokens of a period at once, whereas Redis adds them one by one. Short periods make this
+        // difference small.
         var perSecond = TokensPerPeriod * LocalShare / ReplenishmentPeriod.TotalSeconds;
         var tokens = (int)Math.Clamp(Math.Ceiling(perSecond / 10), 1, LocalPermits);
         return new TokenBucketRateLimiter(new TokenBucketRateLimiterOptions
@@ -54,7 +57,12 @@ public sealed record TokenBucketLimit : TimedRateLimit
         Check(nameof(TokenLimit), TokenLimit, TokenLimit >= 1, "must be at least 1");
         Check(nameof(TokensPerPeriod), TokensPerPeriod, TokensPerPeriod >= 1, "must be at least 1");
         CheckPeriod(nameof(ReplenishmentPeriod), ReplenishmentPeriod);
-        Check(nameof(TokenLimit), TokenLimit, ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod <= LongestDays,
-            $"must be replenished within {LongestDays} days");
+
+        var refillDays = ReplenishmentPeriod.TotalDays * TokenLimit / TokensPerPeriod;
+        Check(
+            nameof(TokenLimit),
+            TokenLimit,
+            refillDays <= MaxRefillDays,
+            $"must be replenished within {MaxRefillDays} days");
     }
 }
