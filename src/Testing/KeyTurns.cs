@@ -1,6 +1,8 @@
 namespace AspireRedis.Testing;
 
-/// <summary>Serves the fairness keys of a group in turns. Use it only under the lock of <see cref="MemoryState"/>.</summary>
+/// <summary>
+/// Serves the fairness keys of a group in turns. Use it only under the lock of <see cref="MemoryState"/>.
+/// </summary>
 /// <remarks>It follows the rules of <c>take-turns.lua</c>, by the clock of the test.</remarks>
 internal sealed class KeyTurns(MemoryState state)
 {
@@ -34,7 +36,8 @@ internal sealed class KeyTurns(MemoryState state)
         var queues = group.Open.GroupBy(open => open.FairnessKey).ToList();
         while (FreeConsumerOf(group) is { } consumer)
         {
-            var next = queues.OrderBy(queue => _lastTurns.GetValueOrDefault(queue.Key))
+            var next = queues
+                .OrderBy(queue => _lastTurns.GetValueOrDefault(queue.Key))
                 .Select(queue => NextOf(queue, consumer))
                 .FirstOrDefault(open => open is not null);
             if (next is null)
@@ -60,7 +63,8 @@ internal sealed class KeyTurns(MemoryState state)
     private static MemoryConsumer? FreeConsumerOf(StoredGroup group)
     {
         var running = group.Consumers.Sum(consumer => consumer.Running.Count);
-        return group.Consumers.Where(consumer => consumer.IsReading && consumer.IsFair && consumer.HasRoom(running))
+        return group.Consumers
+            .Where(consumer => consumer.IsReading && consumer.IsFair && consumer.HasRoom(running))
             .MinBy(consumer => consumer.Running.Count);
     }
 

@@ -6,17 +6,31 @@ namespace AspireRedis.Testing;
 internal sealed class MemoryLeaseInspector(MemoryState state) : ILeaseInspector
 {
     public Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
-        => state.CallAsync(() => Describe(resource), cancellationToken);
+    {
+        return state.CallAsync(() => Describe(resource), cancellationToken);
+    }
 
-    public Task<IReadOnlyList<LeaseStatus>> DescribeAsync(IEnumerable<string> resources, CancellationToken cancellationToken = default)
-        => state.CallAsync<IReadOnlyList<LeaseStatus>>(() => [.. resources.Select(Describe)], cancellationToken);
+    public Task<IReadOnlyList<LeaseStatus>> DescribeAsync(
+        IEnumerable<string> resources,
+        CancellationToken cancellationToken = default)
+    {
+        return state.CallAsync<IReadOnlyList<LeaseStatus>>(() => [.. resources.Select(Describe)], cancellationToken);
+    }
 
     private LeaseStatus Describe(string resource)
     {
         LeaseKeys.Validate(resource);
         string key = LeaseKeys.Of(resource).Lease!;
-        var holder = state.Leases.Of(key).FirstOrDefault(lease => !lease.IsWaiting);
-        return new(resource, holder?.Holder, holder?.FencingToken, holder?.Remaining, state.Leases.Of(key).Count(lease => lease.IsWaiting),
+        var leases = state.Leases.Of(key).ToList();
+        var holder = leases.Find(lease => !lease.IsWaiting);
+        var waiters = leases.Count(lease => lease.IsWaiting);
+
+        return new LeaseStatus(
+            resource,
+            holder?.Holder,
+            holder?.FencingToken,
+            holder?.Remaining,
+            waiters,
             state.Leases.LastTokenOf(key));
     }
 }
