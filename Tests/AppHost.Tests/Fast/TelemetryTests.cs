@@ -34,7 +34,7 @@ public sealed class TelemetryTests(StartedAppHost host)
     }
 
     [Fact]
-    public async Task Sale_command_makes_lock_waiters_appear_in_telemetry()
+    public async Task Flash_sale_dashboard_command_produces_telemetry_about_lock_waiters()
     {
         host.MetricPeaks.Clear();
         Assert.Equal("3 of 50 buyers got one of the 3 sofas.", await host.CommandAsync("orders-api", "sale"));

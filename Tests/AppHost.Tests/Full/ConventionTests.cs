@@ -21,7 +21,7 @@ public sealed class ConventionTests
     }
 
     [Fact]
-    public async Task Published_resources_become_connection_strings()
+    public async Task Publishing_the_AppHost_turns_Redis_resources_into_connection_strings()
     {
         using var directory = new TemporaryDirectory();
         var builder = DistributedApplication.CreateBuilder(new DistributedApplicationOptions

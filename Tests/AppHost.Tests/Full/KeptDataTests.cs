@@ -12,7 +12,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class KeptDataTests
 {
     [Fact]
-    public async Task Start_is_rejected_after_the_primary_lost_its_data_until_the_repair_command_runs()
+    public async Task Startup_fails_with_repair_instructions_when_the_primary_has_lost_its_data()
     {
         using var directory = new TemporaryDirectory();
         var topology = RedisTopology.Create(new RedisTopologyOptions { Replicas = 1 });

@@ -24,7 +24,7 @@ public sealed class ModelTests
     [Theory]
     [InlineData("executable")]
     [InlineData("container")]
-    public async Task Both_modes_have_the_same_nodes_connection_string_and_durability(string mode)
+    public async Task Container_mode_and_process_mode_create_the_same_Redis_deployment(string mode)
     {
         await using var app = await BuildAsync($"--Redis:Mode={mode}");
 
@@ -147,7 +147,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public async Task Unknown_mode_is_rejected_with_its_name_in_the_error()
+    public async Task Unknown_hosting_mode_is_rejected_with_its_name_in_the_error()
     {
         var error = await Assert.ThrowsAnyAsync<Exception>(() => BuildAsync("--Redis:Mode=cluster"));
         Assert.Contains("Redis:Mode is 'cluster'", error.ToString(), StringComparison.Ordinal);
@@ -190,7 +190,7 @@ public sealed class ModelTests
     [Theory]
     [InlineData("executable")]
     [InlineData("container")]
-    public void Lock_nodes_are_independent_and_share_one_connection_string_with_the_password(string mode)
+    public void Redlock_nodes_are_independent_servers_listed_in_one_connection_string(string mode)
     {
         var builder = OwnModel.Create(mode);
         var locks = builder.AddRedlockNodes("locks", 5).WithPassword(builder.AddParameter("lock-password", "s3cret", secret: true))
@@ -207,7 +207,7 @@ public sealed class ModelTests
     }
 
     [Fact]
-    public void Persistent_containers_each_get_a_volume_and_only_Sentinels_wait_for_other_nodes()
+    public void Each_persistent_Redis_container_gets_its_own_data_volume()
     {
         var builder = OwnModel.Create("container");
         var redis = builder.AddRedisSentinel("data").WithDataVolume().WithReplicas(3).Resource;

@@ -16,7 +16,7 @@ public sealed class PortTests
     private const int SampleSize = 40;
 
     [Fact]
-    public async Task Aspire_chooses_ports_above_the_range_for_Redis_nodes()
+    public async Task Ports_chosen_by_Aspire_do_not_overlap_with_the_ports_of_Redis_nodes()
     {
         var aspirePorts = await PortsChosenByAspireAsync(OwnModel.Create("executable"));
 

@@ -10,7 +10,7 @@ public sealed class QuietStartTests(StartedAppHost host)
     private const int Error = 17;
 
     [Fact]
-    public async Task Normal_start_logs_no_error_and_no_failed_stream()
+    public async Task Normal_startup_logs_no_errors_and_no_consumer_warnings()
         // Does not check warnings, because some are legitimate on a busy machine. For example, Sentinel reports when it has received no CPU
         // time.
         => Assert.DoesNotContain(await host.StartLogs, e => e.Severity >= Error

@@ -15,7 +15,7 @@ namespace AspireRedis.AppHost.Tests.Full;
 public sealed class RegionsModelTests
 {
     [Fact]
-    public async Task Regions_option_creates_two_deployments_with_one_agent_each()
+    public async Task Enabling_regions_creates_two_Redis_deployments_with_one_agent_each()
     {
         await using var app = await BuildAsync("--Redis:Mode=executable", "--Redis:Regions=true");
 
@@ -53,7 +53,7 @@ public sealed class RegionsModelTests
     }
 
     [Fact]
-    public void Deployment_allows_one_standby_with_a_different_name_and_no_separate_password()
+    public void Deployment_accepts_only_one_validly_configured_standby_region()
     {
         var builder = OwnModel.Create("executable");
         var witnesses = builder.AddRedlockNodes("witnesses", 3);

@@ -18,7 +18,7 @@ public sealed class ClusterTests
     private static readonly RedisKey[] s_keys = ["b", "c", "a"];
 
     [Fact]
-    public Task Process_cluster_supports_failover_switchover_and_slot_migration() => AssertOperableAsync("executable");
+    public Task Cluster_of_local_processes_supports_failover_and_slot_migration() => AssertOperableAsync("executable");
 
     [Fact]
     public async Task Shard_is_added_and_another_removed_while_keys_are_written()

@@ -20,7 +20,7 @@ public sealed class ContainerTests
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(4);
 
     [ContainerFact]
-    public async Task Host_client_follows_a_container_failover_and_all_containers_are_cleaned_up()
+    public async Task Client_outside_the_containers_follows_a_failover_between_containers()
     {
         using var bound = new CancellationTokenSource(s_bound);
         var others = await EndWithTheRunAsync();
@@ -131,7 +131,7 @@ public sealed class ContainerTests
     }
 
     [ContainerFact]
-    public Task Remaining_lock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
+    public Task Remaining_Redlock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
         => RedlockNodesTests.AssertMinorityMayFailAsync("container");
 
     [ContainerFact]

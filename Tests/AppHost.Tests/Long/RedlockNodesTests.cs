@@ -12,7 +12,7 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class RedlockNodesTests
 {
     [Fact]
-    public Task Remaining_lock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
+    public Task Remaining_Redlock_nodes_keep_working_when_a_minority_is_frozen_or_crashed()
         => AssertMinorityMayFailAsync("executable");
 
     internal static async Task AssertMinorityMayFailAsync(string mode)

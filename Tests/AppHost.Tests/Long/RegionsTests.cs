@@ -12,7 +12,7 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class RegionsTests
 {
     [Fact]
-    public Task Standby_replicates_and_rejects_orders_until_a_command_promotes_it()
+    public Task Standby_region_rejects_orders_until_it_is_promoted()
         => AssertTakesOverAsync("executable");
 
     internal static async Task AssertTakesOverAsync(string mode)

@@ -10,7 +10,7 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class TelemetryTests(StartedAppHost host)
 {
     [Fact]
-    public async Task Dashboard_commands_produce_telemetry_for_lag_pending_entries_and_a_failover()
+    public async Task Dashboard_commands_produce_telemetry_for_consumer_lag_and_failover()
     {
         await DisturbWorkerUntilAsync("stop-consumer", "redis.stream.lag");
         await DisturbWorkerUntilAsync("slow-consumer", "redis.stream.pending");

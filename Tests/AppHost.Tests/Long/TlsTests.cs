@@ -11,7 +11,8 @@ namespace AspireRedis.AppHost.Tests.Long;
 public sealed class TlsTests
 {
     [Fact]
-    public Task Process_certificates_are_deleted_when_the_application_stops() => AssertSecureAsync("executable");
+    public Task Certificates_of_local_Redis_processes_are_deleted_when_the_application_stops()
+        => AssertSecureAsync("executable");
 
     internal static async Task AssertSecureAsync(string mode)
     {

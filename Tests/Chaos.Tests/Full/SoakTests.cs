@@ -9,7 +9,7 @@ public sealed class SoakTests
     private static readonly DateTimeOffset s_end = s_begin + TimeSpan.FromHours(1);
 
     [Fact]
-    public void Trend_detection_reports_noisy_growth_but_not_oscillation()
+    public void Leak_detection_reports_noisy_growth_but_not_oscillation()
     {
         var random = new Random(1);
         var trends = Trend.OfAll(
@@ -24,7 +24,7 @@ public sealed class SoakTests
     }
 
     [Fact]
-    public void Trend_detection_ignores_a_process_that_started_halfway_through_the_run()
+    public void Leak_detection_ignores_a_process_that_started_halfway_through_the_run()
     {
         var trends = Trend.OfAll(Series("young", at => 100 * at).Where(m => m.At > s_begin + TimeSpan.FromMinutes(30)), s_begin, s_end);
 

@@ -35,7 +35,7 @@ public abstract class ConsumerGroupOrderCases(IRedisFixture redis) : ConsumerGro
     }
 
     [Fact]
-    public async Task Dead_lettered_event_unblocks_the_next_event_with_the_same_key()
+    public async Task Moving_an_event_to_the_dead_letters_unblocks_its_ordering_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StreamAddAsync("{poisoned-key}", [new("schema_version", 1), new("number", "x")]);

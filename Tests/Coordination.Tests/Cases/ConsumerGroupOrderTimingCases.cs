@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class ConsumerGroupOrderTimingCases(IRedisFixture redis) : ConsumerGroupOrderTestBase
 {
     [Fact]
-    public async Task Events_run_sequentially_within_a_key_and_concurrently_across_keys()
+    public async Task Events_run_in_sequence_per_ordering_key_and_in_parallel_across_keys()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(Numbered.Topic("{lanes}"), Enumerable.Range(0, 400).Select(n => new Numbered(n)));

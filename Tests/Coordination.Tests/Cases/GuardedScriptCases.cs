@@ -14,7 +14,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     private static readonly RedisScript s_increment = RedisScript.Load<LeaseFencingCases>("guarded-increment");
 
     [Fact]
-    public async Task Script_runs_at_once_if_the_lease_is_free_and_leaves_it_free()
+    public async Task Script_that_needs_a_free_lease_runs_immediately_and_releases_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
@@ -57,7 +57,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     [InlineData("--@include fencing\nlocal x = nil\nreturn x.y")]
     [InlineData("#!lua\r\n  --@include fencing\r\nfencing_accepts(KEYS[1], fencing_token()) error('here')")]
     [InlineData("(function() end)()\n\nreturn redis.call('NOSUCH') -- A comment at the end.")]
-    public async Task Error_names_the_line_in_the_users_script(string text)
+    public async Task Script_error_reports_the_line_number_in_the_original_script(string text)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 
@@ -101,7 +101,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     [InlineData("closing}brace")]
     [InlineData("opening{brace")]
     [InlineData("empty{}tag")]
-    public async Task Lease_name_with_an_unmatched_brace_keeps_all_its_keys_in_one_slot(string name)
+    public async Task All_Redis_keys_of_a_lease_share_one_slot_even_if_its_name_has_a_stray_brace(string name)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var options in new LeaseOptions[] { new(), new() { UseNameAsKey = true } })
@@ -133,7 +133,7 @@ public abstract class GuardedScriptCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Scripts_and_leases_are_served_in_the_order_of_arrival()
+    public async Task Scripts_and_ordinary_callers_wait_for_a_lease_in_one_FIFO_queue()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
 {
     [Fact]
-    public async Task Each_delivery_has_its_own_scope_and_its_headers()
+    public async Task Each_event_delivery_gets_its_own_DI_scope_and_the_event_headers()
     {
         ConcurrentBag<(Handler Handler, EventContext Context)> seen = [];
         await using var host = await StartAsync(new Script((handler, _, context) =>
@@ -26,7 +26,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Batch_handler_applies_each_event_once_and_in_order_within_each_key()
+    public async Task Batch_handler_applies_each_event_once_and_in_order_per_ordering_key()
     {
         await using var host = await TestHost.StartAsync(
             ConnectionString, app => OrderedCredits.AddTo(app.Named(_name, new Partitions("accounts", 3))));
@@ -35,7 +35,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Group_with_fairness_keys_applies_each_event_once_and_in_order_within_each_key()
+    public async Task Fair_scheduling_across_tenants_applies_each_event_once_and_in_order()
     {
         await using var one = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
         await using var other = await TestHost.StartAsync(ConnectionString, app => FairCredits.AddTo(app, _name));
@@ -46,7 +46,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task OnceAsync_writes_and_the_final_commit_take_effect_once_in_any_partition()
+    public async Task Intermediate_and_final_handler_writes_take_effect_once_in_any_partition()
     {
         ConcurrentQueue<bool> commits = [];
         await using var host = await StartAsync(new Script(async (_, _, context) =>
@@ -85,7 +85,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Give_up_handler_commits_once_before_the_event_becomes_a_dead_letter()
+    public async Task Failure_callback_commits_once_before_the_event_becomes_a_dead_letter()
     {
         var (deliveries, giveUps) = (0, 0);
         await using var host = await StartAsync(new Script((_, _, _) => throw new FormatException($"delivery {++deliveries}"))
@@ -106,7 +106,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Event_becomes_a_dead_letter_even_if_its_give_up_handler_always_fails()
+    public async Task Event_becomes_a_dead_letter_even_if_its_failure_callback_always_throws()
     {
         await using var host = await StartAsync(new Script((_, _, _) => throw new PermanentFailureException("no seat"))
         {
@@ -145,7 +145,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Commit_rejected_by_Redis_is_retried_and_acknowledges_and_publishes_nothing()
+    public async Task Event_is_retried_without_side_effects_when_Redis_rejects_its_commit()
     {
         await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(async tx =>
         {
@@ -183,7 +183,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Handled_event_is_also_deleted_when_its_handler_is_transactional()
+    public async Task Event_is_deleted_from_the_stream_after_a_transactional_handler_finishes()
     {
         await using var host = await StartAsync(new Script((_, _, context) => context.CommitAsync(tx => tx.CreditAsync("a"))),
             more: app => app.Services.Configure<ConsumerGroupOptions>("g", group => group.DeleteHandled = true));

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Cases;
 public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(redis)
 {
     [Fact]
-    public async Task Timers_that_reuse_a_key_each_take_effect_and_can_be_replaced_or_cancelled()
+    public async Task Timer_name_can_be_reused_to_reschedule_replace_or_cancel_a_timer()
     {
         await using var host = await StartAsync(new Script(
             (_, credited, context) => context.CommitAsync(tx => tx.CreditAsync("a", credited.Amount))));
@@ -29,7 +29,7 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
     }
 
     [Fact]
-    public async Task Two_event_types_share_a_stream_and_an_old_instance_does_not_consume_the_new_one()
+    public async Task Old_instance_leaves_events_of_a_new_type_in_the_stream_for_newer_instances()
     {
         ConcurrentQueue<string> handled = [];
         var script = new Script((_, _, context) => Task.Run(() => handled.Enqueue($"{context.Group} credited")))

@@ -31,7 +31,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Disposing_the_provider_ends_waits_for_shared_leases_and_permits()
+    public async Task Disposing_the_provider_ends_waits_for_shared_leases_and_semaphores()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = await client.SharedLeases.Exclusive.AcquireAsync("disposed-shared", s_long);
@@ -51,7 +51,7 @@ public abstract class LeaseDisposalCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Disposing_the_provider_while_waiters_join_and_leave_leaves_no_keys()
+    public async Task Disposing_the_provider_under_contention_leaves_no_keys_in_Redis()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var contending = Enumerable.Range(0, 20).Select(async _ =>

@@ -49,7 +49,7 @@ public abstract class LeaseFencingCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Guarded_write_with_a_stale_token_is_rejected()
+    public async Task Write_with_a_stale_fencing_token_is_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var paused = await client.Leases.AcquireAsync("guarded", new LeaseOptions { AutoRenew = false });

@@ -76,7 +76,7 @@ public abstract class ScheduledEventCases(IRedisFixture redis)
     }
 
     [Fact]
-    public async Task Event_arrives_in_the_partition_of_its_key()
+    public async Task Scheduled_event_is_delivered_to_the_partition_of_its_partition_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("scheduled-parts", 5);

@@ -29,7 +29,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Waiters_are_served_in_order_and_consecutive_shared_waiters_enter_together()
+    public async Task Waiters_are_served_in_order_and_consecutive_readers_get_the_lease_together()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -86,7 +86,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Shared_holders_get_the_same_token_and_each_exclusive_holder_increases_it()
+    public async Task Readers_share_one_fencing_token_and_each_writer_gets_a_higher_one()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (shared, exclusive) = (client.SharedLeases.Shared, client.SharedLeases.Exclusive);
@@ -113,7 +113,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Guarded_write_of_a_former_shared_holder_is_rejected_after_an_exclusive_write()
+    public async Task Write_with_the_fencing_token_of_a_former_reader_is_rejected_after_a_writer()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var paused = await client.SharedLeases.Shared.AcquireAsync("guarded", s_once with { AutoRenew = false });
@@ -182,7 +182,7 @@ public abstract class SharedLeaseCases(IRedisFixture redis) : SharedLeaseTestBas
     }
 
     [Fact]
-    public async Task Unconfirmed_handoff_removes_only_the_waiters_of_the_same_process()
+    public async Task Waiter_that_never_claims_its_lease_is_removed_with_all_waiters_of_its_process()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (dead, alive) = (new string('d', 32), new string('a', 32));

@@ -20,7 +20,7 @@ public abstract class SharedLeaseTimingCases(IRedisFixture redis) : SharedLeaseT
     }
 
     [Fact]
-    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_handoff_timeout()
+    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_timeout()
     {
         // The test fails if each of the twenty dead waiters delays the next one by the hand-off timeout.
         var options = s_long with { HandoffTimeout = TimeSpan.FromSeconds(2) };

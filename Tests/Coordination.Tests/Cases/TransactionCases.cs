@@ -39,7 +39,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Function_that_throws_commits_nothing()
+    public async Task Transaction_that_throws_commits_nothing()
     {
         await using var host = await StartAsync();
 
@@ -111,7 +111,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Hot_record_loses_no_update_and_starves_no_caller()
+    public async Task Heavily_contended_record_loses_no_update_and_starves_no_caller()
     {
         TestHost[] hosts = [await StartAsync(), await StartAsync(), await StartAsync()];
         var maxRuns = 0;
@@ -163,7 +163,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Functions_that_only_read_the_same_record_never_wait_for_each_other()
+    public async Task Transactions_that_only_read_the_same_record_never_wait_for_each_other()
     {
         const int Callers = 50;
         await using var host = await StartAsync();
@@ -230,7 +230,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task First_transaction_attempt_does_not_commit_ahead_of_a_queued_lock_waiter()
+    public async Task New_transaction_does_not_overtake_a_caller_that_is_waiting_for_the_lock()
     {
         await using var host = await StartAsync();
         await using var other = await StartAsync();
@@ -265,7 +265,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Transaction_checks_the_fencing_token_of_a_lease_stored_outside_its_Redis()
+    public async Task Transaction_checks_the_fencing_token_of_a_lease_from_an_external_provider()
     {
         await using var host = await StartAsync();
         var permits = host.Get<ISemaphoreProvider>().WithPermits(1);
@@ -357,7 +357,8 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public Task Histories_rewrites_and_erasure_reach_all_partitions() => RecordTour.RunAsync(_name, StartWithAsync);
+    public Task Record_history_migration_and_erasure_work_in_all_partitions()
+        => RecordTour.RunAsync(_name, StartWithAsync);
 
     [Fact]
     public async Task Expired_record_is_removed_from_its_index()

@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast;
 public sealed class RedisScriptTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public void Include_is_replaced_by_the_library_script()
+    public void Include_directive_is_replaced_by_the_text_of_the_library_script()
     {
         var script = RedisScript.Load<LeaseFencingCases>("guarded-increment");
         Assert.Equal("guarded-increment", script.Name);

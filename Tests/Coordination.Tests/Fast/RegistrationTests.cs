@@ -11,7 +11,7 @@ namespace AspireRedis.Coordination.Tests.Fast;
 public sealed class RegistrationTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Two_groups_of_the_same_event_run_once_the_host_has_started()
+    public async Task Two_consumer_groups_for_the_same_event_type_both_run_after_host_startup()
     {
         var topic = Numbered.Topic("{registered}");
         using var host = Build(app => app.ConfigureEvent<Numbered>(topic.Configure)

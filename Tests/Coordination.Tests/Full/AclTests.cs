@@ -156,7 +156,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task ACL_rules_allow_histories_rewrites_and_erasure()
+    public async Task ACL_rules_allow_record_history_migration_and_erasure()
     {
         await using var own = await StartAsync(s_replicated, "histories");
 
@@ -369,7 +369,7 @@ public sealed class AclTests
     }
 
     [Fact]
-    public async Task User_without_channel_access_gets_a_free_lease_but_a_clear_error_when_waiting()
+    public async Task User_without_pub_sub_permission_can_acquire_a_free_lease_but_cannot_wait()
     {
         await using var own = await StartAsync("leases");
         await SetUserAsync(own.ConnectionString, "leases", without: "&*lease-wake:*");

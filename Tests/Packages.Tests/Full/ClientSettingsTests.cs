@@ -33,7 +33,7 @@ public sealed class ClientSettingsTests
     }
 
     [Fact]
-    public void Callback_overrides_the_configuration()
+    public void Settings_callback_overrides_values_from_configuration()
     {
         using var host = Build("DisableHealthChecks", settings => settings.DisableHealthChecks = false);
 

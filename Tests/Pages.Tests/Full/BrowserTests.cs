@@ -43,7 +43,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Deleting_needs_confirmation_and_covers_only_the_search()
+    public async Task Bulk_delete_asks_for_confirmation_and_affects_only_the_search_results()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new("1", "Spam"), new("2", "Spam"), new("3", "Keep"));
@@ -113,7 +113,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Operator_deletes_the_backlog_of_a_paused_key_and_resumes_it()
+    public async Task Operator_deletes_the_backlog_of_a_paused_tenant_and_resumes_the_tenant()
     {
         await using var host = await StartAsync(configure: services => services.AddRedisCoordinationCore()
             .ConfigureEvent<OrderPlaced>(events => events.FairnessKey = placed => placed.OrderId));
@@ -152,7 +152,7 @@ public sealed class BrowserTests(Chromium chromium) : IClassFixture<Chromium>
     }
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Viewer_sees_escaped_markup_and_no_action_buttons()
+    public async Task Read_only_user_sees_no_action_buttons_and_HTML_in_events_is_escaped()
     {
         const string Hostile = "<img src=x onerror=alert(1)>";
         await using var host = await StartAsync(mails: Hostile);

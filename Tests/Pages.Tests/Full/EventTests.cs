@@ -65,7 +65,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Edited_event_keeps_its_id_and_its_hidden_values()
+    public async Task Editing_an_event_keeps_its_id_and_its_redacted_fields()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested("1", "Wrong", "swordfish", new("Ada", "4111-1111")));
@@ -104,7 +104,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Hidden_values_are_neither_shown_nor_found()
+    public async Task Redacted_fields_are_neither_shown_nor_searchable()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested("1", "Hello", "swordfish", new("Ada", "4111-1111")));
@@ -127,7 +127,7 @@ public sealed class EventTests
     [InlineData("""{"pass\u0077ord":"swordfish"}""")]
     [InlineData("""{"password":"swordfish","password":"swordfish"}""")]
     [InlineData("""{"password":"swordfish""")]
-    public async Task Hidden_value_stays_redacted_in_unusual_JSON(string json)
+    public async Task Sensitive_fields_stay_redacted_in_unusual_JSON(string json)
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested(json, "Hello"));
@@ -136,7 +136,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Hidden_value_that_looks_like_the_mask_is_not_searchable_or_masked_twice()
+    public async Task Redaction_works_when_a_secret_resembles_the_placeholder_text()
     {
         await using var host = await StartAsync();
         await host.KillAsync(new MailRequested("1", "Hello", "Quiddenix", new("Ada", "hid")));
@@ -146,7 +146,7 @@ public sealed class EventTests
     }
 
     [Fact]
-    public async Task Error_text_is_hidden_if_it_might_quote_malformed_JSON()
+    public async Task Error_text_is_hidden_if_it_might_quote_secrets_from_malformed_JSON()
     {
         await using var host = await StartAsync();
         // The error quotes the subject.

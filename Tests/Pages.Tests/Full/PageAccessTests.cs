@@ -13,7 +13,7 @@ public sealed class PageAccessTests
     private static readonly object s_all = new { stream = Mails };
 
     [Fact]
-    public async Task Page_without_a_policy_refuses_to_start_outside_development()
+    public async Task Operator_page_requires_an_authorization_policy_outside_development()
         => Assert.Contains("ViewPolicy", (await Assert.ThrowsAsync<InvalidOperationException>(
             () => StartAsync(environment: "Staging", map: app => app.MapOperatorPage()))).Message, StringComparison.Ordinal);
 
@@ -24,7 +24,7 @@ public sealed class PageAccessTests
                 map: app => app.MapOperatorPage(configure: page => page.ConnectionName = "other")));
 
     [Fact]
-    public async Task Page_without_a_policy_responds_only_to_localhost()
+    public async Task Operator_page_without_an_authorization_policy_responds_only_to_localhost()
     {
         await using var host = await StartAsync(environment: "Development", map: app => app.MapOperatorPage());
         using var http = host.ClientOf(null);

@@ -33,7 +33,7 @@ public sealed class ScaleTests(ClusterFixture redis, Chromium chromium, ITestOut
         """);
 
     [ProgramFact(RequiredProgram.Chromium)]
-    public async Task Page_commands_take_under_10_ms_at_scale_and_a_search_can_be_cancelled()
+    public async Task Operator_page_sends_no_slow_Redis_command_and_its_search_can_be_cancelled()
     {
         await using var host = await StartAsync(redis.ConnectionString);
         await FillAsync(host);

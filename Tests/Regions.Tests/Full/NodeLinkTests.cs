@@ -12,7 +12,7 @@ public sealed class NodeLinkTests
     /// its password, and would permanently consider the server down.
     /// </summary>
     [Fact]
-    public async Task Related_commands_arrive_together_even_if_the_sender_is_killed()
+    public async Task Pipelined_commands_are_sent_to_the_server_in_a_single_write()
     {
         await using var own = await OwnServers.StartAsync();
         var address = EndPointCollection.TryParse($"{own.Redis.Topology.Primary.Address}")!;

@@ -47,7 +47,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Writes_are_rejected_without_a_write_permit()
+    public async Task Region_without_write_permission_rejects_writes()
     {
         var refused = await Assert.ThrowsAsync<RegionNotActiveException>(() => AddAsync(Redis));
         Assert.Equal("a", refused.Region);
@@ -57,7 +57,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Every_write_path_checks_the_write_permit()
+    public async Task Every_write_path_checks_that_the_region_has_write_permission()
     {
         await GrantAsync("a", 1, TimeSpan.FromMilliseconds(1));
         await Eventually.TrueAsync(async () => await PermitAsync() is null, "the write permit has expired");
@@ -77,7 +77,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
 
     /// <summary>A failback looks for the last replicated mark. If marks repeated, writes after that mark would be lost.</summary>
     [Fact]
-    public async Task Permits_with_the_same_expiry_time_store_distinct_markers()
+    public async Task Two_grants_of_region_write_permission_are_distinguishable_at_equal_expiry()
     {
         var clock = new FakeTimeProvider();
         var time = await _link!.ExecuteAsync(default, "TIME");
@@ -94,7 +94,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task No_write_begins_after_the_permit_has_expired()
+    public async Task No_write_begins_after_the_write_permission_of_the_region_has_expired()
     {
         var validUntil = Stopwatch.GetTimestamp() + (6 * Stopwatch.Frequency / 10);
         await s_permits.GrantAsync(_link!, new RegionPermit("a", 7), validUntil, CancellationToken.None);
@@ -116,7 +116,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Permit_of_one_region_does_not_apply_to_the_other()
+    public async Task Write_permission_of_one_region_does_not_apply_to_the_other_region()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
         await AddAsync(Redis);
@@ -133,7 +133,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Permit_with_an_older_epoch_is_rejected_after_a_newer_epoch()
+    public async Task Outdated_grant_of_region_write_permission_is_rejected_after_a_newer_one()
     {
         Assert.Null(await GrantAsync("b", 8, TimeSpan.FromMilliseconds(1)));
         Assert.Equal(new RegionPermit("b", 8), await GrantAsync("a", 7, TimeSpan.FromSeconds(60)));
@@ -144,7 +144,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Permit_is_not_renewed_during_a_handover()
+    public async Task Region_write_permission_is_not_renewed_during_a_region_switch()
     {
         await Redis.Database.StringSetAsync(RegionPermit.HandOverKey, "a 7");
 
@@ -157,7 +157,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     [InlineData("acquire", "x", true)]
     [InlineData("acquire", "1", false)]
     [InlineData("release", "x", false)]
-    public async Task Planned_switch_blocks_new_leases_but_allows_rate_limits_and_releases(
+    public async Task Region_switch_blocks_new_leases_but_allows_rate_limiting_and_lease_release(
         string operation, string wanted, bool isRefused)
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
@@ -171,7 +171,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Acquisition_waits_for_the_end_of_a_planned_switch()
+    public async Task Acquiring_a_lease_waits_until_a_planned_region_switch_ends()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
         await Redis.Database.StringSetAsync(RegionPermit.LastReleasesKey, "a 7");
@@ -202,7 +202,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Region_switch_clears_the_old_holder_and_waiter_of_a_fencing_only_lease()
+    public async Task Lease_used_only_for_fencing_is_available_at_once_after_a_region_switch()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(60));
         // 0x62 is the ASCII code of b, the region's name.
@@ -219,7 +219,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     [InlineData("a", 8, "b")]
     [InlineData("c", 8, "a")]
     [InlineData("a", 7, "a")]
-    public async Task Witness_accepts_a_handover_only_from_the_owner_and_with_a_higher_token(
+    public async Task Witness_node_lets_only_the_active_region_hand_over_to_the_other_region(
         string from, int token, string owner)
     {
         await Redis.Database.StringSetAsync([new("lease", "a"), new("fence", "7 6")]);
@@ -245,7 +245,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Write_and_renewal_queued_on_a_frozen_server_have_no_effect_after_expiry()
+    public async Task Delayed_write_has_no_effect_after_the_write_permission_of_its_region_expires()
     {
         await GrantAsync("a", 7, TimeSpan.FromMilliseconds(700));
         Server.Freeze();
@@ -262,7 +262,7 @@ public sealed class PermitTests(RedisFixture fixture) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Write_that_outlasts_the_permit_has_an_unknown_outcome()
+    public async Task Write_has_an_unknown_outcome_if_the_region_loses_write_permission_meanwhile()
     {
         await GrantAsync("a", 7, TimeSpan.FromSeconds(3));
 

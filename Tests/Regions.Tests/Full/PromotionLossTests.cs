@@ -8,7 +8,7 @@ public sealed class PromotionLossTests
     private const string Standby = "standby";
 
     [Fact]
-    public async Task Standby_that_was_not_in_sync_is_promoted_only_if_the_loss_is_accepted()
+    public async Task Lagging_standby_region_is_promoted_only_if_the_operator_accepts_data_loss()
     {
         // The standby region is a single server without data, and the active region does not respond.
         await using var own = await OwnServers.StartAsync(new() { Replicas = 0, ServiceName = Standby, Password = "secret", LockNodes = 3 });

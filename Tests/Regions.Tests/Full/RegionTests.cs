@@ -12,7 +12,7 @@ namespace AspireRedis.Regions.Tests.Full;
 public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegions>
 {
     [Fact]
-    public async Task Planned_switch_moves_writes_to_the_standby_and_loses_none()
+    public async Task Planned_region_switch_moves_writes_to_the_standby_without_losing_any()
     {
         var (active, standby) = await shared.ReadyAsync();
         using var ending = new CancellationTokenSource();
@@ -97,7 +97,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     [Theory]
     [InlineData("held", false)]
     [InlineData("handed over", true)]
-    public async Task Interrupted_switch_rolls_back_before_the_handover_and_completes_after_it(
+    public async Task Interrupted_region_switch_is_either_rolled_back_or_completed(
         string step, bool isCompleted)
     {
         var (active, standby) = await shared.ReadyAsync();

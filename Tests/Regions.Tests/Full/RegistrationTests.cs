@@ -8,7 +8,7 @@ namespace AspireRedis.Regions.Tests.Full;
 public sealed class RegistrationTests
 {
     [Fact]
-    public async Task Manually_registered_region_monitor_guards_the_deployment()
+    public async Task Manually_registered_region_monitor_is_used_to_check_writes()
     {
         await using var monitor = new RegionMonitor(RegionOptionsTests.Valid());
         await using var provider = Services().AddSingleton(monitor).AddRedisCoordinationCore().Services.BuildServiceProvider();

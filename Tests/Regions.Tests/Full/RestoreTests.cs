@@ -10,7 +10,7 @@ public sealed class RestoreTests
     private const string Inside = "192.0.2.1";
 
     [Fact]
-    public async Task Restore_verifies_the_primary_certificate_against_its_unmapped_address()
+    public async Task Restore_validates_the_TLS_certificate_against_the_real_address_of_the_primary()
     {
         using var directory = new TemporaryDirectory();
         var tls = TestRunTls.Authority.Write(directory.Path, ["127.0.0.1"]);

@@ -21,7 +21,7 @@ public sealed class KilledTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Killed_region_switch_is_undone_before_the_handover_and_completed_after_it()
+    public async Task Region_switch_is_rolled_back_or_completed_after_its_process_is_killed()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -61,7 +61,7 @@ public sealed class KilledTests : IAsyncLifetime
     [InlineData("leased")]
     [InlineData("recorded")]
     [InlineData("kept")]
-    public async Task Second_agent_of_the_region_completes_an_interrupted_promotion(string step)
+    public async Task Another_region_agent_completes_an_interrupted_promotion(string step)
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await using var first = PuppetProcess.Start(

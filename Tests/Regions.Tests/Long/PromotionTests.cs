@@ -96,7 +96,7 @@ public sealed class PromotionTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Region_cut_off_from_the_witnesses_rejects_writes_after_its_lease_expires()
+    public async Task Region_cut_off_from_the_witness_nodes_stops_writing_when_its_lease_expires()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         var standby = await Regions.StartAgentAsync(TwoRegions.B, o => o.PromoteAutomatically = true);

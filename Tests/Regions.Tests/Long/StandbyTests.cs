@@ -17,7 +17,7 @@ public sealed class StandbyTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Standby_follows_a_failover_in_the_active_region_and_restores_its_lost_writes()
+    public async Task Standby_region_follows_a_failover_in_the_active_region_and_restores_lost_writes()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         var agent = await Regions.StartAgentAsync(TwoRegions.B);
@@ -54,7 +54,7 @@ public sealed class StandbyTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Stopped_region_agent_and_lost_standby_head_node_are_replaced_in_time()
+    public async Task Standby_region_recovers_from_losing_its_agent_and_its_leading_node()
     {
         var first = await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

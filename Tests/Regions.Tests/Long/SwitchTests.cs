@@ -19,7 +19,7 @@ public sealed class SwitchTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Switches_in_both_directions_lose_nothing_and_pause_writes_only_briefly()
+    public async Task Region_switches_in_both_directions_lose_nothing_and_pause_writes_only_briefly()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -182,7 +182,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Region_switch_frees_fencing_only_leases_and_keeps_all_other_leases_held()
+    public async Task Region_switch_keeps_leases_held_except_those_used_only_for_fencing()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -216,7 +216,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Switch_rolls_back_if_the_standby_lags_and_concurrent_switches_are_rejected()
+    public async Task Region_switch_rolls_back_if_the_standby_lags_and_only_one_runs_at_a_time()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);
@@ -267,7 +267,7 @@ public sealed class SwitchTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Switch_tolerates_the_loss_of_a_primary_and_a_witness()
+    public async Task Region_switch_tolerates_the_loss_of_a_primary_and_a_witness_node()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

@@ -7,7 +7,7 @@ namespace AspireRedis.Repository.Tests.Full;
 public sealed partial class GuaranteeTests
 {
     [Fact]
-    public void Each_guarantee_names_existing_tests_that_CI_runs()
+    public void Each_documented_guarantee_cites_existing_tests_that_run_in_CI()
     {
         var types = SourceTree.Files(".cs").Where(path => path.StartsWith("Tests/", StringComparison.Ordinal))
             .Where(path => !path.Contains("/Long/", StringComparison.Ordinal))

@@ -12,7 +12,7 @@ public sealed partial class TierTests
 
     // ./test selects tests by their namespace, so it would never run a test outside the tiers.
     [Fact]
-    public void Every_test_is_in_a_tier_or_in_shared_cases()
+    public void Every_test_file_is_in_one_of_the_expected_folders()
     {
         var tests = TestSources.Where(path => SourceTree.Lines(path).Any(TestAttribute().IsMatch)).ToList();
 
@@ -21,7 +21,7 @@ public sealed partial class TierTests
     }
 
     [Fact]
-    public void Test_namespace_matches_the_tier_of_its_folder()
+    public void Test_namespace_matches_its_Fast_Full_or_Long_folder()
     {
         var sources = TestSources.Where(path => s_tiers.Contains(FolderOf(path))).ToList();
 

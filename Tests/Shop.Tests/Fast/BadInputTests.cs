@@ -305,7 +305,7 @@ public sealed class BadInputTests(MemoryShopFixture fixture) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Product_with_the_SKU_stream_does_not_clash_with_the_live_stream_route()
+    public async Task Product_named_stream_does_not_clash_with_the_live_stream_route()
     {
         await _shop.PutProductAsync("stream", stock: 3);
         Assert.Equal(3, await _shop.StockAsync("stream"));

@@ -36,7 +36,8 @@ public sealed class ConditionalRequestTests(MemoryShopFixture fixture)
     [InlineData("If-None-Match", "\"other\"", HttpStatusCode.OK)]
     [InlineData("If-None-Match", "W/TAG", HttpStatusCode.PreconditionFailed)]
     [InlineData("If-None-Match", "no quotes", HttpStatusCode.PreconditionFailed)]
-    public async Task Product_is_replaced_only_if_the_condition_holds(string header, string value, HttpStatusCode status)
+    public async Task Product_is_replaced_only_if_the_HTTP_precondition_holds(
+        string header, string value, HttpStatusCode status)
     {
         using var created = await PutAsync(1, "If-None-Match", "*");
 

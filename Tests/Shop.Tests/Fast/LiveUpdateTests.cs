@@ -31,7 +31,7 @@ public sealed class LiveUpdateTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Browser_gets_each_step_of_an_order_and_resumes_after_the_last_one()
+    public async Task Browser_gets_each_order_status_and_can_resume_with_the_last_event_id()
     {
         var sku = await _shop.NewProductAsync(stock: 1);
         var order = await _shop.PlaceOrderAsync(OrderRequest.For(sku));

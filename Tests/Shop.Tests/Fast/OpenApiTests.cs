@@ -21,7 +21,7 @@ public sealed class OpenApiTests(MemoryShopFixture fixture)
     }
 
     [Fact]
-    public async Task Document_shows_the_idempotency_key_and_its_errors()
+    public async Task OpenAPI_document_describes_the_idempotency_key_and_its_errors()
     {
         var placing = (await DocumentAsync(_shop.Orders)).GetProperty("paths").GetProperty("/orders").GetProperty("post");
 

@@ -72,7 +72,7 @@ public sealed class OrderTests
     }
 
     [Fact]
-    public void Payment_adds_a_step_sells_all_lines_and_lists_them_in_the_email()
+    public void Payment_confirms_the_order_and_the_email_lists_all_its_items()
     {
         var order = OrderIn(Placed);
 
@@ -97,7 +97,7 @@ public sealed class OrderTests
     }
 
     [Fact]
-    public void Missing_order_returns_its_reserved_items_and_refunds_its_payment()
+    public void Events_for_a_missing_order_release_its_items_and_refund_its_payment()
     {
         var order = Order.Missing("1", s_now);
 

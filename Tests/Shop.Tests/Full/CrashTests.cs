@@ -72,7 +72,7 @@ public sealed class CrashTests(SingleServerShopFixture fixture) : IClassFixture<
     }
 
     [Fact]
-    public async Task Inventory_service_reserves_nothing_when_killed_between_two_leases()
+    public async Task Inventory_service_reserves_nothing_when_killed_halfway_through_locking()
     {
         var sku = ShopSystem.NewSku();
         var (first, second) = ($"{sku}-a", $"{sku}-b");

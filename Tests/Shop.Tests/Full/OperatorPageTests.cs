@@ -42,7 +42,7 @@ public sealed class OperatorPageTests(ShopFixture fixture) : IClassFixture<ShopF
     }
 
     [Fact]
-    public async Task Page_shows_the_groups_dead_letters_and_locks_of_all_services()
+    public async Task Operator_page_shows_consumer_groups_dead_letters_and_locks_of_all_services()
     {
         var mark = Guid.NewGuid().ToString("N");
         // The event is unreadable for both groups of this stream.

@@ -67,7 +67,7 @@ public sealed class RedisFaultTests(FaultyShopFixture fixture) : IClassFixture<F
     }
 
     [Fact]
-    public async Task Order_without_a_replica_gets_503_and_is_placed_once_after_a_retry()
+    public async Task Order_gets_503_while_no_replica_is_available_and_is_placed_once_on_retry()
     {
         var sku = await _shop.NewProductAsync(stock: 5);
         var key = Guid.NewGuid().ToString();

@@ -44,7 +44,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Old_and_new_keys_are_accepted_during_a_key_change()
+    public async Task Old_and_new_API_keys_are_both_accepted_during_key_rotation()
     {
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator));
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", s_nextOperatorKey));
@@ -54,7 +54,7 @@ public sealed class ServiceDefaultsTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Key_is_accepted_only_as_a_bearer_token()
+    public async Task API_key_is_accepted_only_as_a_bearer_token()
     {
         Assert.Equal(HttpStatusCode.Unauthorized, await GetAsync("/no-policy", ShopKeys.Operator, "Foo"));
         Assert.Equal(HttpStatusCode.OK, await GetAsync("/no-policy", ShopKeys.Operator, "bearer"));

@@ -20,7 +20,7 @@ public abstract class BatchCases : TestHosts
     private Gate _gate = new();
 
     [Fact]
-    public async Task Waiting_events_form_one_batch_that_keeps_the_order_of_each_key()
+    public async Task Waiting_events_form_one_batch_that_keeps_their_order()
     {
         await StartBankAsync();
 
@@ -55,7 +55,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Deduplication_markers_of_a_batch_expire_after_the_window()
+    public async Task Deduplication_state_of_a_batch_expires_after_the_configured_window()
     {
         await StartBankAsync();
         await HandleTogetherAsync("a1 a2");
@@ -69,7 +69,7 @@ public abstract class BatchCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Failed_batch_is_retried_event_by_event_and_only_those_failures_count(bool ignoresFailure)
+    public async Task Events_of_a_failed_batch_are_retried_individually(bool ignoresFailure)
     {
         _handle = async batch =>
         {
@@ -93,7 +93,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Event_that_waits_for_a_retry_blocks_only_its_own_key()
+    public async Task Event_that_waits_for_a_retry_blocks_only_its_own_ordering_key()
     {
         _handle = batch => batch.Events[0].Context.EventId == "a1"
             ? throw new RetryLaterException(TimeSpan.FromDays(1))
@@ -109,7 +109,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Batch_is_not_retried_after_its_final_commit()
+    public async Task Batch_is_not_retried_after_its_handler_has_committed()
     {
         _handle = async batch =>
         {
@@ -125,7 +125,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Batch_without_a_final_commit_is_acknowledged()
+    public async Task Batch_is_acknowledged_even_if_its_handler_commits_nothing()
     {
         _handle = _ => Task.CompletedTask;
         await StartBankAsync();
@@ -176,7 +176,7 @@ public abstract class BatchCases : TestHosts
     }
 
     [Fact]
-    public async Task Writes_other_than_the_commit_of_the_batch_are_rejected()
+    public async Task Batch_handler_cannot_write_outside_the_batch_commit()
     {
         List<Exception?> refusals = [];
         _handle = async batch =>

@@ -222,7 +222,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Restarted_group_handles_its_events_again_in_a_new_epoch()
+    public async Task Restarted_consumer_group_handles_its_events_again()
     {
         OnEvent = (_, context, _) => CreditAsync(context);
         await StartHandlerAsync();
@@ -342,7 +342,7 @@ public abstract class ConformanceCases : TestHosts
     }
 
     [Fact]
-    public async Task Each_partition_gets_the_full_rate_limit()
+    public async Task Each_rate_limit_partition_gets_the_full_limit()
     {
         await StartAsync();
         await using var limiter = Get<IRateLimiters>().CreatePartitioned<string>(

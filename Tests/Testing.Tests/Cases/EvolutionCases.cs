@@ -56,7 +56,7 @@ public abstract class EvolutionCases : TestHosts
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Unknown_nested_property_stays_with_its_value_or_nothing_is_written(int seed)
+    public async Task Old_code_preserves_unknown_nested_properties_or_refuses_to_write(int seed)
     {
         var random = new Random(seed);
         var old = await StoreAsync(redis => redis.Record<Person<Address>>(record => record.Name("person")));

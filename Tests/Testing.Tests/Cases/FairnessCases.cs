@@ -13,7 +13,7 @@ public abstract class FairnessCases : TestHosts
     protected IConsumerGroups Groups => Get<IConsumerGroups>();
 
     [Fact]
-    public async Task Fairness_keys_are_served_round_robin()
+    public async Task Tenants_are_served_round_robin()
     {
         await StartFairAsync(group => group.MaxConcurrency = 1);
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -33,7 +33,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Key_with_hanging_handlers_uses_only_its_share_of_concurrency_across_instances()
+    public async Task Tenant_with_hanging_handlers_uses_only_its_share_of_concurrency()
     {
         OnEvent = (credited, _, token) => credited.AccountId == "ann" ? Task.Delay(s_long, Get<TimeProvider>(), token) : Task.CompletedTask;
         await StartFairAsync(group => group.MaxKeyConcurrency = 3);
@@ -49,7 +49,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Backlog_of_a_failing_key_stays_in_Redis_and_does_not_fill_MaxPending()
+    public async Task Backlog_of_a_failing_tenant_stays_in_Redis_and_does_not_block_reading()
     {
         OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
         await StartFairAsync(group =>
@@ -69,7 +69,7 @@ public abstract class FairnessCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Order_within_a_key_is_kept_across_instances_retries_and_dead_letters(bool hasPartitions)
+    public async Task Event_order_is_kept_across_instances_retries_and_dead_letters(bool hasPartitions)
     {
         ConcurrentQueue<long> handled = [];
         OnEvent = async (credited, context, token) =>
@@ -109,7 +109,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Rate_limit_applies_per_key_and_includes_retries()
+    public async Task Rate_limit_applies_per_tenant_and_includes_retries()
     {
         OnEvent = (credited, _, _) => credited.AccountId == "ann" ? throw new IOException() : Task.CompletedTask;
         for (var host = 0; host < 2; host++)
@@ -129,7 +129,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task RetryLaterException_can_pause_a_key_until_it_is_resumed()
+    public async Task RetryLaterException_can_pause_one_tenant_until_it_is_resumed()
     {
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.FairnessKey) : Task.CompletedTask;
         await StartFairAsync(group => group.MaxKeyConcurrency = 1);
@@ -181,7 +181,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Pausing_a_key_fails_when_the_group_has_no_fairness_key()
+    public async Task Pausing_a_tenant_fails_when_fair_scheduling_is_not_configured()
     {
         OnEvent = (_, _, _) => throw new RetryLaterException(s_brief, RetryScope.FairnessKey);
         await StartHandlerAsync(group => group.MaxDeliveries = 1);
@@ -196,7 +196,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Deleting_a_backlog_skips_only_the_waiting_events_of_its_key()
+    public async Task Deleting_a_backlog_removes_only_the_waiting_events_of_that_tenant()
     {
         await StartFairAsync(configureEvent: events => events.OrderingKey = credited => $"{credited.Amount % 3}");
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -218,7 +218,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Restarted_group_handles_its_backlog_once_in_the_new_epoch()
+    public async Task Restarted_group_handles_its_backlog_exactly_once()
     {
         await StartFairAsync();
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -234,7 +234,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Backlog_is_handled_after_the_fairness_key_is_removed()
+    public async Task Backlog_is_still_handled_after_fair_scheduling_is_turned_off()
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.FairnessKey = credited => credited.AccountId));
         var fair = await StartFairAsync(group => group.MinIdle = TimeSpan.FromSeconds(1));
@@ -254,7 +254,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Instance_without_the_fairness_key_waits_while_others_have_it()
+    public async Task Instance_without_fair_scheduling_stays_idle_while_other_instances_use_it()
     {
         await StartFairAsync();
         await Groups.CreateAsync(Stream, "bank", StartPosition.Beginning);
@@ -271,7 +271,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Failing_event_from_before_the_fairness_key_delays_no_other_key()
+    public async Task Failing_event_published_before_fair_scheduling_delays_no_other_tenant()
     {
         await StartAsync();
         await PublishAsync("ann", 5);
@@ -289,7 +289,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Hanging_key_uses_only_its_share_of_MaxGroupConcurrency()
+    public async Task Hanging_tenant_uses_only_its_share_of_MaxGroupConcurrency()
     {
         OnEvent = (credited, _, token) => credited.AccountId == "ann" ? Task.Delay(s_long, Get<TimeProvider>(), token) : Task.CompletedTask;
         await StartFairAsync(group =>
@@ -306,7 +306,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Events_published_before_a_fairness_key_was_configured_keep_their_order()
+    public async Task Events_published_before_fair_scheduling_was_enabled_keep_their_order()
     {
         await StartAsync();
         await PublishAsync("ann", 20);
@@ -319,7 +319,7 @@ public abstract class FairnessCases : TestHosts
     }
 
     [Fact]
-    public async Task Invalid_fairness_settings_and_keys_are_rejected()
+    public async Task Invalid_fair_scheduling_settings_are_rejected()
     {
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartHandlerAsync(group => group.MaxKeyRate = 5));
         await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(redis => redis

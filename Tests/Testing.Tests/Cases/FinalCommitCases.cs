@@ -44,7 +44,8 @@ public abstract class FinalCommitCases : TestHosts
     [InlineData(false, "bob")]
     [InlineData(true, "ann/fees")]
     [InlineData(true, "bob")]
-    public async Task OnceAsync_write_is_not_repeated_after_the_handler_changes_its_records(bool isElsewhere, string other)
+    public async Task Run_once_write_is_not_repeated_by_a_new_handler_version_with_other_records(
+        bool isElsewhere, string other)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -64,7 +65,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Concurrent_named_writes_each_happen_once_even_if_one_fails(bool isElsewhere)
+    public async Task Concurrent_run_once_writes_each_happen_once_even_if_one_fails(bool isElsewhere)
     {
         string[] accounts = ["ann", "bob", "cy", "dee"];
         OnEvent = (_, context, token) => Task.WhenAll(accounts.Select(id => context.OnceAsync(id,
@@ -80,7 +81,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Using_a_write_name_twice_in_one_delivery_throws(bool isElsewhere)
+    public async Task Two_run_once_writes_with_the_same_name_in_one_delivery_throw(bool isElsewhere)
     {
         OnEvent = async (_, context, token) =>
         {
@@ -98,7 +99,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Final_commit_waits_for_a_running_named_write_and_fails_with_it(bool failsOnce)
+    public async Task Final_commit_waits_for_an_earlier_write_and_fails_if_that_write_fails(bool failsOnce)
     {
         OnEvent = (_, context, token) =>
         {
@@ -120,7 +121,7 @@ public abstract class FinalCommitCases : TestHosts
     }
 
     [Fact]
-    public async Task Starting_a_OnceAsync_write_during_the_final_commit_fails_that_commit()
+    public async Task Starting_another_write_during_the_final_commit_fails_that_commit()
     {
         OnEvent = (_, context, token) =>
         {
@@ -258,7 +259,7 @@ public abstract class FinalCommitCases : TestHosts
     [InlineData("publish")]
     [InlineData("schedule")]
     [InlineData("send")]
-    public async Task Undeclared_write_throws_a_helpful_error_and_writes_nothing(string kind)
+    public async Task Handler_write_that_bypasses_deduplication_throws_and_writes_nothing(string kind)
     {
         OnEvent = (_, _, token) => kind switch
         {
@@ -366,7 +367,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Dead_letter_keeps_its_deduplication_markers_until_its_event_is_handled(bool isElsewhere)
+    public async Task Dead_letter_keeps_its_deduplication_state_until_its_event_is_handled(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartBankAsync(isElsewhere);
@@ -389,7 +390,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Deduplication_markers_of_a_deleted_dead_letter_expire_unless_it_is_redelivered(bool isElsewhere)
+    public async Task Deduplication_state_of_a_deleted_dead_letter_expires_unless_it_is_redelivered(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartBankAsync(isElsewhere);
@@ -413,7 +414,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Deleted_group_leaves_no_deduplication_markers_and_starts_afresh(bool isElsewhere)
+    public async Task Deleted_group_leaves_no_deduplication_state(bool isElsewhere)
     {
         OnEvent = CreditAndFailAsync;
         await StartAsync(redis => Configure(redis, isElsewhere));
@@ -434,7 +435,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Give_up_handler_commits_once_and_does_not_mark_the_event_as_handled(bool isElsewhere)
+    public async Task Failure_callback_commits_once_and_does_not_mark_the_event_as_handled(bool isElsewhere)
     {
         OnEvent = (_, _, _) => throw new PermanentFailureException("No seat.");
         _giveUp = async context => _results.Enqueue(await context.CommitAsync(tx => CreditAsync(tx, "refunds")));
@@ -480,7 +481,7 @@ public abstract class FinalCommitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task OnceAsync_write_in_a_job_happens_once_for_each_scheduled_run(bool isElsewhere)
+    public async Task Run_once_write_in_a_job_happens_once_per_scheduled_run(bool isElsewhere)
     {
         _job = async context =>
         {

@@ -38,7 +38,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task Record_with_a_history_changes_only_through_its_declared_events()
+    public async Task Event_sourced_record_changes_only_through_its_declared_events()
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));
         await AppendAsync(1);
@@ -54,7 +54,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_rebuilds_a_record_from_its_history_after_a_fix()
+    public async Task Migration_rebuilds_an_event_sourced_record_from_its_history_after_a_bug_fix()
     {
         await StartAsync(redis => Declare(redis, sign: -1));
         await AppendAsync(10);
@@ -68,7 +68,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task New_property_of_a_folded_record_is_never_stale_or_a_default()
+    public async Task Event_sourced_record_with_a_new_property_is_never_read_with_a_wrong_value()
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));
         await AppendAsync(10);
@@ -90,7 +90,7 @@ public abstract class HistoryCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_code_does_not_fold_an_event_that_has_an_unknown_property()
+    public async Task Old_code_refuses_to_apply_an_event_that_has_an_unknown_property()
     {
         await StartAsync(redis => Declare(redis, hasIndex: false));
         await Store.TransactAsync(tx => tx.AppendAsync<Account>("bob", new Credited("bob", 5)));

@@ -23,7 +23,7 @@ public abstract class IndexCases : TestHosts
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public async Task Indexes_match_a_model_through_changes_deletions_expiry_and_reused_ids(int seed)
+    public async Task Indexes_match_a_reference_model_through_updates_deletions_and_expiry(int seed)
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
 
@@ -131,7 +131,7 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
-    public async Task Rewrite_removes_an_index_only_if_the_removal_is_declared()
+    public async Task Migration_removes_an_index_only_if_the_removal_is_declared()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));
         await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), s_hour));

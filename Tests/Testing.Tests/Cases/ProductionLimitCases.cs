@@ -21,7 +21,7 @@ public abstract class ProductionLimitCases : TestHosts
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Events_of_a_key_are_not_ordered_across_instances_without_partitions(bool hasOnePartition)
+    public async Task Event_order_is_not_guaranteed_across_instances_without_partitions(bool hasOnePartition)
     {
         FailFirstEvent();
         for (var host = 0; host < 2; host++)
@@ -71,7 +71,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Failing_key_blocks_all_keys_when_MaxPending_is_reached()
+    public async Task One_failing_ordering_key_blocks_all_others_when_MaxPending_is_reached()
     {
         FailFirstEvent();
         await StartStuckAsync(events => events.OrderingKey = credited => credited.AccountId, group =>
@@ -87,7 +87,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Large_events_behind_a_failing_key_keep_their_order_and_block_no_other_key()
+    public async Task Large_events_behind_a_failing_event_stay_in_order_and_block_no_unrelated_event()
     {
         var large = new string('x', 200_000);
         FailFirstEvent();
@@ -134,7 +134,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Event_of_another_type_in_an_unshared_stream_becomes_a_dead_letter()
+    public async Task Event_of_an_unexpected_type_in_a_single_type_stream_becomes_a_dead_letter()
     {
         await StartHandlerAsync();
         var other = await StartAsync(redis => redis.ConfigureEvent<Audited>(events => events.Stream = Stream));
@@ -146,7 +146,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Shared_stream_keeps_an_event_while_its_only_handler_is_restarting()
+    public async Task Stream_with_several_event_types_keeps_an_event_while_its_handler_restarts()
     {
         var old = await StartAsync(redis => Share(redis));
         await (await StartAsync(redis => Share(redis).AddHandler<Audited, Auditor>("bank"))).StopAsync();
@@ -169,7 +169,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Timers_with_the_same_time_fire_in_the_order_of_their_keys()
+    public async Task Timers_with_the_same_due_time_fire_in_the_order_of_their_names()
     {
         await StartHandlerAsync(group => group.MaxConcurrency = 1);
 
@@ -206,7 +206,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Deleted_group_is_recreated_with_a_later_epoch()
+    public async Task Recreated_consumer_group_gets_a_higher_generation_number()
     {
         await StartAsync();
         await PublishAsync(new Credited("ann"));
@@ -297,7 +297,7 @@ public abstract class ProductionLimitCases : TestHosts
     }
 
     [Fact]
-    public async Task Slow_subscriber_is_notified_of_a_gap_when_a_burst_overflows_its_buffer()
+    public async Task Slow_subscriber_is_notified_of_lost_messages_when_its_buffer_overflows()
     {
         await StartAsync(redis => redis.ConfigureChannel<Audited>(channel => channel.Capacity = 2));
         var subscriber = new SlowSubscriber(Get<TimeProvider>());

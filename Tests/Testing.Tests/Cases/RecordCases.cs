@@ -39,7 +39,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_instance_cannot_move_a_record_with_unknown_properties_but_can_erase_it()
+    public async Task Old_code_cannot_copy_a_record_with_unknown_properties_but_can_delete_it()
     {
         var old = await StoreAsync();
         var current = await StoreAsync<Freezable>();
@@ -62,7 +62,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Value_that_another_type_would_change_is_unreadable()
+    public async Task Reading_a_value_as_a_type_that_would_alter_it_throws()
     {
         await AssertUnreadableAsync<List<int>, HashSet<int>>([1, 1, 2]);
         await AssertUnreadableAsync<HashSet<Freezable>, HashSet<Account>>([new(1), new(1, IsFrozen: true)]);
@@ -80,7 +80,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Upcast_of_an_indexed_type_must_be_confirmed()
+    public async Task Schema_upgrade_of_an_indexed_type_must_declare_that_it_keeps_the_indexes()
     {
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(async () =>
         {
@@ -93,7 +93,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Upcast_that_changes_an_indexed_value_needs_a_new_index()
+    public async Task Schema_upgrade_that_changes_an_indexed_value_requires_a_new_index()
     {
         var old = await StoreAsync<Account>(record => record.Unique("balance", account => account.Balance));
         await old.WriteAsync(tx => tx.Set("ann", new Account(1)));
@@ -114,7 +114,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Value_that_would_not_come_back_is_rejected()
+    public async Task Value_that_would_not_survive_serialization_is_rejected()
     {
         await AssertRejectedAsync(new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase), "comparer");
         await AssertRejectedAsync<ISet<string>>(new HashSet<string>(StringComparer.OrdinalIgnoreCase), "comparer");
@@ -141,7 +141,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Ordinary_collections_and_overridden_properties_come_back()
+    public async Task Ordinary_collections_and_overridden_properties_survive_a_round_trip()
     {
         await StartAsync();
         var stored = new Ordinary(
@@ -160,7 +160,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public void Lock_of_a_record_does_not_reveal_its_id()
+    public void Lock_name_of_a_record_does_not_reveal_the_record_id()
     {
         var name = RecordType.LockOf("member:{default}:ann@example.com");
 
@@ -169,7 +169,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Set_property_is_readable_regardless_of_its_stored_order()
+    public async Task HashSet_property_is_readable_regardless_of_its_stored_order()
     {
         var old = await StoreAsync<Basket<int>>();
         await old.WriteAsync(tx => tx.Set("a", new Basket<int>([3, 1, 2])));
@@ -179,7 +179,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Renamed_property_is_rejected_without_an_upcast_even_if_it_has_a_default()
+    public async Task Renamed_property_is_rejected_without_a_schema_upgrade_even_with_a_default()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
@@ -193,7 +193,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_record_is_upcast_on_read_and_old_code_cannot_overwrite_the_new_version()
+    public async Task Old_record_is_upgraded_on_read_and_old_code_cannot_overwrite_the_new_version()
     {
         var old = await StoreAsync();
         await old.WriteAsync(tx => tx.Set("ann", new Account(100)));
@@ -207,7 +207,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Background_rewrite_upgrades_old_records_and_keeps_their_expiry()
+    public async Task Background_migration_upgrades_old_records_and_keeps_their_expiry()
     {
         var old = await StoreAsync();
         var ids = Enumerable.Range(0, 250).Select(i => $"{i}").ToList();
@@ -225,7 +225,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Unreadable_record_does_not_fail_a_page_and_can_be_replaced()
+    public async Task Unreadable_record_does_not_break_a_listing_and_can_be_replaced()
     {
         var old = await StoreAsync<Account>(record => record.OrderedIndex("all"));
         var current = await StoreAsync<Renamed>(record => DeclareUpcast(record.OrderedIndex("all")));

@@ -37,7 +37,7 @@ public sealed partial class ExceptionFamilyTests : TestHosts
     private readonly InMemoryRedis _redis = new(new FakeTimeProvider());
 
     [Fact]
-    public void Documented_table_describes_every_exception()
+    public void Exception_table_in_the_docs_describes_every_exception()
     {
         var page = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "errors.md"));
         var documented = Row().Matches(page).Select(row => $"{row.Groups[1]} {row.Groups[2]} {row.Groups[3]} {row.Groups[4]}");

@@ -46,7 +46,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Clock_jump_runs_only_the_latest_job_occurrence()
+    public async Task Job_runs_only_once_after_the_clock_jumps_over_several_scheduled_times()
     {
         await StartAsync(redis => redis.AddRecurringJob<Handler>("hourly", "0 * * * *"));
 

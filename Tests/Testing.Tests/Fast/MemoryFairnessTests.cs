@@ -10,7 +10,7 @@ public sealed class MemoryFairnessTests : FairnessCases
     [Theory]
     [InlineData(5, 11)]
     [InlineData(100, 210)] // A key may start the events of a tenth of a second at once.
-    public async Task Rate_limit_of_a_key_follows_the_fake_clock(double rate, int expected)
+    public async Task Tenant_rate_limit_follows_the_fake_clock(double rate, int expected)
     {
         await StartFairAsync(group => group.MaxKeyRate = rate);
         await PublishAsync("ann", 250);
@@ -23,7 +23,7 @@ public sealed class MemoryFairnessTests : FairnessCases
     [Theory]
     [InlineData(RetryScope.FairnessKey)]
     [InlineData(RetryScope.Group)]
-    public async Task Pause_of_a_key_ends_according_to_the_fake_clock(RetryScope scope)
+    public async Task Tenant_pause_ends_according_to_the_fake_clock(RetryScope scope)
     {
         var delay = TimeSpan.FromSeconds(5);
         OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(delay, scope) : Task.CompletedTask;

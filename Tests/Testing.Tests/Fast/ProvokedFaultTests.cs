@@ -38,7 +38,7 @@ public sealed class ProvokedFaultTests : TestHosts
     }
 
     [Fact]
-    public async Task Late_duplicate_arrives_after_later_events_with_its_key()
+    public async Task Delayed_duplicate_arrives_after_later_events_with_the_same_ordering_key()
     {
         await StartAsync(redis => redis.ConfigureEvent<Credited>(events => events.OrderingKey = credited => credited.AccountId)
             .AddHandler<Credited, Handler>("bank"));

@@ -27,7 +27,7 @@ public sealed class InMemoryRedisTests : TestHosts
     }
 
     [Fact]
-    public async Task Wait_for_idle_names_a_stuck_handler_and_its_timeout_follows_the_fake_clock()
+    public async Task Idle_timeout_names_the_stuck_handler()
     {
         OnEvent = (_, _, token) => Task.Delay(Timeout.Infinite, token);
         await StartHandlerAsync(group => (group.HandlerTimeout, group.MaxDeliveries) = (TimeSpan.FromMinutes(1), 1));

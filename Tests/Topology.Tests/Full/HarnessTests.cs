@@ -15,7 +15,7 @@ public sealed class HarnessTests(RedisFixture fixture) : IClassFixture<RedisFixt
         Assert.Equal("PONG", await fixture.Redis[fixture.Redis.Topology.Primary].ExecuteAsync(default, "PING"));
 
     [Fact]
-    public async Task Eventually_retries_after_exceptions_and_names_the_condition_on_timeout()
+    public async Task Eventually_helper_retries_after_exceptions_and_names_the_condition_on_timeout()
     {
         var looks = 0;
         await Eventually.TrueAsync(() => ++looks >= 3 || (looks == 2 ? throw new IOException("once") : false), "three looks");

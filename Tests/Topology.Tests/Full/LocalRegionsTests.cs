@@ -35,7 +35,7 @@ public sealed class LocalRegionsTests(RegionsFixture fixture) : IClassFixture<Re
     [InlineData(false, RedisRegionUsers.Application, "NOPERM")]
     [InlineData(false, RedisRegionUsers.Replication, "NOPERM")]
     [InlineData(false, null, "NOAUTH")]
-    public async Task Only_the_administrator_of_the_standby_region_can_promote_its_head_node(
+    public async Task Only_the_administrator_of_the_standby_region_can_promote_its_servers(
         bool ofTheOther, string? user, string error)
     {
         var users = (ofTheOther ? Regions.Active : Regions.Standby).Topology.Options.Users!;

@@ -151,7 +151,7 @@ public sealed class RedisTopologyTests
         TextOf("sentinel-1", s_full with { Password = "s3cret", SentinelSettings = ["loglevel verbose"] }));
 
     [Fact]
-    public void Lock_node_gets_the_expected_configuration() => Assert.Equal(
+    public void Redlock_node_gets_the_expected_configuration() => Assert.Equal(
         """
         bind 127.0.0.1
         port 7004

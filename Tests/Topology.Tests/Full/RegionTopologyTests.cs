@@ -14,7 +14,7 @@ public sealed class RegionTopologyTests
     };
 
     [Fact]
-    public void Standby_head_node_replicates_the_active_region_and_feeds_its_own_replica()
+    public void Standby_region_replicates_from_the_active_region_through_one_of_its_servers()
     {
         var head = LinesOf("redis-1", s_standby);
         Assert.Contains("replicaof 127.0.0.1 7100", head);
@@ -31,7 +31,7 @@ public sealed class RegionTopologyTests
     }
 
     [Fact]
-    public void Standby_Sentinels_monitor_nothing_and_active_Sentinels_use_their_own_user()
+    public void Standby_region_Sentinels_monitor_nothing_and_each_region_has_its_own_user()
     {
         Assert.DoesNotContain(LinesOf("sentinel-1", s_standby), l => l.StartsWith("sentinel monitor", StringComparison.Ordinal));
         var active = LinesOf("sentinel-1", s_standby with { ServiceName = "us", Users = s_activeUsers, Standby = null });

@@ -33,7 +33,7 @@ public sealed class CheckerTests
         .Holds("c1.1", 1, 10, 0, 10, release: 50).Holds("c2.1", 1, 11, 5, 40, release: 90));
 
     [Fact]
-    public void Checker_detects_an_overlap_with_a_holder_before_the_previous_one()
+    public void Checker_detects_overlapping_leases_that_were_not_granted_consecutively()
         => Wrong(Rule.Exclusion, "c1.1.1 (token 10) and c3.1.1 (token 12)", History
             .Holds("c1.1", 1, 10, 0, 10, release: 100)
             // This lease is lost immediately, so it does not overlap with any other lease.
@@ -41,7 +41,7 @@ public sealed class CheckerTests
             .Holds("c3.1", 1, 12, 40, 50, release: 60));
 
     [Fact]
-    public void Checker_detects_leases_that_are_held_out_of_token_order()
+    public void Checker_detects_leases_held_in_a_different_order_than_their_fencing_tokens()
         => Wrong(Rule.Exclusion, "held the lease before", History
             .Holds("c1.1", 1, 11, 0, 10, release: 20).Holds("c2.1", 1, 10, 5, 30, release: 40));
 
@@ -73,7 +73,7 @@ public sealed class CheckerTests
         .Holds("c2.1", 1, 11, 5, 1020, release: 2050));
 
     [Fact]
-    public void Checker_counts_but_accepts_an_overlap_caused_by_a_failover()
+    public void Checker_tolerates_overlapping_leases_caused_by_a_failover()
     {
         var verdict = Right(History
             .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400, "redis-2").Holds("c2.1", 1, 11, 100, 200, release: 950));
@@ -81,17 +81,17 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void Checker_detects_an_overlap_during_a_fault_without_a_failover()
+    public void Checker_detects_overlapping_leases_during_a_fault_that_caused_no_failover()
         => Wrong(Rule.Exclusion, "both considered themselves the holder", History
             .Holds("c1.1", 1, 10, 0, 10, release: 900).Fault(20, 300, 400).Holds("c2.1", 1, 11, 100, 200, release: 950));
 
     [Fact]
-    public void Checker_detects_an_overlap_that_began_before_the_failover()
+    public void Checker_detects_leases_that_overlapped_before_the_failover_began()
         => Wrong(Rule.Exclusion, "both considered themselves the holder", History
             .Holds("c1.1", 1, 10, 0, 10, release: 900).Holds("c2.1", 1, 11, 12, 15, release: 950).Fault(20, 300, 400, "redis-2"));
 
     [Fact]
-    public void Checker_detects_an_overlap_with_a_lease_acquired_after_the_failover()
+    public void Checker_detects_overlapping_leases_that_were_granted_after_the_failover()
         => Wrong(Rule.Exclusion, "both considered themselves the holder", History
             .Fault(0, 300, 400, "redis-2").Holds("c1.1", 1, 10, 310, 320, release: 900).Holds("c2.1", 1, 11, 330, 340, release: 950));
 
@@ -141,7 +141,7 @@ public sealed class CheckerTests
                 .Writes("c2.1", 1, 12, at: 75));
 
     [Fact]
-    public void Checker_detects_a_write_that_was_rejected_without_a_newer_holder()
+    public void Checker_detects_a_write_that_was_wrongly_rejected_as_stale()
         => Wrong(Rule.Fencing, "no write had a larger token", History
             .Holds("c1.1", 1, 10, 0, 10, release: 50).Writes("c1.1", 1, 10, at: 20, accepted: false)
             .Holds("c2.1", 1, 11, 51, 60, release: 80).Writes("c2.1", 1, 11, at: 70));
@@ -165,7 +165,7 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void Checker_detects_an_overtaken_waiter_that_has_the_smaller_token()
+    public void Checker_detects_a_waiter_served_out_of_order_despite_its_earlier_token()
         => Wrong(Rule.Fairness, "was in the queue before", History
             .Holds("c1.1", 1, 10, 0, 10, release: 50)
             .Holds("c3.1", 1, 12, 30, 60, release: 70, queued: 31)
@@ -179,7 +179,7 @@ public sealed class CheckerTests
     [InlineData(0, false)]
     [InlineData(1, false)]
     [InlineData(2, true)]
-    public void Checker_accepts_handoffs_within_a_process_up_to_the_configured_limit(int localTurns, bool right)
+    public void Checker_lets_a_process_keep_a_lease_for_a_limited_number_of_local_callers(int localTurns, bool right)
     {
         var history = History
             .Holds("c1.1", 1, 10, 0, 5, release: 30)
@@ -198,7 +198,7 @@ public sealed class CheckerTests
     }
 
     [Fact]
-    public void Checker_does_not_count_a_handoff_to_another_process_as_local() => Wrong(
+    public void Checker_detects_queue_jumping_by_another_process_despite_the_local_allowance() => Wrong(
         Rule.Fairness, "was in the queue before", Overtaken(), HistoryBuilder.Options with { LocalTurns = 10 });
 
     [Fact]

@@ -11,7 +11,7 @@ namespace AspireRedis.Chaos.Tests.Full.LockHistory;
 public sealed class LockHistoryTests(ITestOutputHelper output)
 {
     [Fact]
-    public async Task Leases_on_one_server_pass_a_short_random_history()
+    public async Task Leases_on_one_server_pass_a_short_randomized_fault_test()
     {
         var result = await Campaign.RunAsync(LockSystem.Alone, Random.Shared.Next(), TimeSpan.FromSeconds(4), output.WriteLine);
         Assert.Empty(result.Verdict.Violations.Select(v => v.What));

@@ -12,7 +12,7 @@ public sealed class RegionDrillTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public void Drill_injects_each_kind_of_fault_at_each_step_in_turn()
+    public void Region_failover_drill_injects_each_kind_of_fault_at_each_step()
     {
         var plan = RegionFault.Plan(seed: 5, count: 8, [RegionFaultKind.KillInSwitch]);
 

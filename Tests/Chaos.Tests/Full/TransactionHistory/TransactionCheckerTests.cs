@@ -19,7 +19,7 @@ public sealed class TransactionCheckerTests
     [InlineData(HistoryEventKind.Failed, 0, 0, "Outcomes")]
     [InlineData(HistoryEventKind.Committed, 1, 0, "Handlers")]
     [InlineData(HistoryEventKind.Committed, 1, 2, "Handlers")]
-    public void Checker_requires_each_outcome_to_match_the_commits_and_handled_events(
+    public void Checker_verifies_that_reported_transaction_outcomes_match_the_stored_data(
         HistoryEventKind outcome, int commits, int handled, string broken)
     {
         var ledger = new Ledger(

@@ -45,7 +45,7 @@ public sealed class BrokenLockTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public Task Checker_catches_a_promoted_server_whose_clock_lags_more_than_the_failover_time()
+    public Task Checker_catches_fencing_errors_when_a_promoted_server_has_a_slow_clock()
         => IsFoundAsync(LockSystem.Sentinel, RedisFaultKind.ClockFarBehind, Rule.Tokens);
 
     [Fact]

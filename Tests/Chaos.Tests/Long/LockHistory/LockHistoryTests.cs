@@ -15,19 +15,19 @@ public sealed class LockHistoryTests(ITestOutputHelper output)
     private const int Judged = 50;
 
     [Fact]
-    public Task Leases_on_one_persistent_server_pass_a_random_history()
+    public Task Leases_on_one_persistent_server_pass_a_randomized_fault_test()
         => HoldsAsync(LockSystem.Alone, TimeSpan.FromSeconds(15));
 
     [Fact]
-    public Task Leases_on_a_Sentinel_deployment_pass_a_random_history()
+    public Task Leases_on_a_Sentinel_deployment_pass_a_randomized_fault_test()
         => HoldsAsync(LockSystem.Sentinel, TimeSpan.FromSeconds(30));
 
     [Fact]
-    public Task Durable_leases_pass_a_random_history_while_Sentinels_are_replaced()
+    public Task Durable_leases_pass_a_randomized_fault_test_while_Sentinels_are_replaced()
         => HoldsAsync(LockSystem.Durable, TimeSpan.FromSeconds(15));
 
     [Fact]
-    public Task Redlock_on_five_nodes_passes_a_random_history()
+    public Task Redlock_on_five_nodes_passes_a_randomized_fault_test()
         => HoldsAsync(LockSystem.Redlock, TimeSpan.FromSeconds(15));
 
     private async Task HoldsAsync(LockSystem system, TimeSpan time)

@@ -16,7 +16,7 @@ public sealed class RegionDrillTests : IDisposable
     public void Dispose() => _directory.Dispose();
 
     [Fact]
-    public async Task Orders_acknowledged_by_the_standby_survive_a_switch_and_a_region_loss()
+    public async Task Orders_replicated_to_the_standby_region_survive_losing_the_active_region()
     {
         var options = new RegionDrillOptions(Promotions: 1, Switches: 1, Rate: 10, TimeSpan.FromMilliseconds(20), Durability.Region,
             Seed: 1, Json: null);
@@ -32,7 +32,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task Drill_detects_sales_by_a_replaced_region_that_skips_the_write_permit_check()
+    public async Task Failover_drill_detects_a_demoted_region_that_keeps_accepting_orders()
     {
         var options = new RegionDrillOptions(Promotions: 1, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(1), Durability.Replica,
             Seed: 1, Json: null)
@@ -48,7 +48,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task Orders_survive_a_frozen_region_and_a_region_cut_off_from_its_witnesses()
+    public async Task Orders_survive_when_a_region_freezes_or_loses_contact_with_its_witness_nodes()
     {
         var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(20), Durability.Replica,
             Seed: 1, Json: null)
@@ -65,7 +65,7 @@ public sealed class RegionDrillTests : IDisposable
     }
 
     [Fact]
-    public async Task Standby_backup_restores_a_consistent_shop_and_only_into_empty_regions()
+    public async Task Backup_of_the_standby_region_restores_a_consistent_shop_into_empty_regions()
     {
         var options = new RegionDrillOptions(Promotions: 0, Switches: 0, Rate: 10, TimeSpan.FromMilliseconds(1), Durability.Replica,
             Seed: 1, Json: null)

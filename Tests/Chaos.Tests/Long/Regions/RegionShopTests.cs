@@ -26,7 +26,7 @@ public sealed class RegionShopTests : IDisposable
     }
 
     [Fact]
-    public async Task Standby_shop_rejects_orders_until_promoted_and_then_sells_without_a_restart()
+    public async Task Shop_in_the_standby_region_starts_selling_after_promotion_without_a_restart()
     {
         await using var shop = await TwoRegionShop.StartAsync(_directory.Path, TimeSpan.FromMilliseconds(20), Durability.Replica,
             automatic: false, CancellationToken.None);

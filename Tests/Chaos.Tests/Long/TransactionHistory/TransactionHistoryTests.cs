@@ -31,7 +31,7 @@ public sealed class TransactionHistoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    public async Task Random_history_detects_a_storage_that_does_not_validate_reads()
+    public async Task Randomized_test_detects_a_storage_that_does_not_validate_reads()
     {
         var verdict = await RunAsync(new(_seed, [RedisFaultKind.LoseReplies], StorageDefect.UncheckedReads));
 

@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination.Tests.Fast.AspNetCore;
 public sealed class ConfigurationTests
 {
     [Fact]
-    public void Group_settings_override_the_settings_shared_by_all_groups()
+    public void Settings_of_one_consumer_group_override_the_settings_for_all_groups()
     {
         var options = Read<ConsumerGroupOptions>("mailers", ("Consumer:MaxConcurrency", "3"), ("Consumer:MaxDeliveries", "4"),
             ("Consumer:mailers:MaxDeliveries", "5"), ("Consumer:sales:MaxDeliveries", "6"), ("Consumer:Name", "pod-1"));

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.AspNetCore;
 public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(redis), IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Repeated_request_gets_the_first_response_and_other_content_gets_422()
+    public async Task Repeated_request_gets_the_first_response_and_a_changed_body_gets_422()
     {
         var first = await PostAsync("/untyped");
         var again = await PostAsync("/untyped", key: $"\"{_key}\"");
@@ -85,7 +85,7 @@ public sealed class IdempotencyTests(RedisFixture redis) : IdempotencyTestBase(r
     }
 
     [Fact]
-    public async Task Invalid_request_does_not_use_up_its_key()
+    public async Task Invalid_request_does_not_consume_its_idempotency_key()
     {
         using var http = new HttpClient { BaseAddress = new Uri(_app.Urls.First()), DefaultRequestHeaders = { { "Idempotency-Key", _key } } };
 

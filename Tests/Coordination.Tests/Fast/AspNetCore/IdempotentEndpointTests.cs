@@ -44,7 +44,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [InlineData("problem")]
     [InlineData("empty")]
     [InlineData("null")]
-    public async Task Final_commit_sends_every_result_type_like_an_ordinary_endpoint(string kind)
+    public async Task Idempotent_endpoint_returns_every_result_type_like_an_ordinary_endpoint(string kind)
     {
         await StartAsync(app =>
         {
@@ -153,7 +153,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [InlineData("length")]
     [InlineData("abort")]
     [InlineData("clear")]
-    public async Task Final_commit_is_rejected_when_its_response_is_malformed(string kind)
+    public async Task Transaction_is_not_committed_when_its_HTTP_response_is_malformed(string kind)
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
         {
@@ -188,7 +188,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Response_waits_for_a_named_write_and_keeps_headers_set_by_callbacks()
+    public async Task Response_waits_for_pending_writes_and_keeps_headers_set_by_callbacks()
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request, HttpResponse response) =>
         {
@@ -276,7 +276,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Body_that_a_middleware_has_consumed_is_an_error()
+    public async Task Request_fails_if_a_middleware_has_already_consumed_its_body()
     {
         await StartAsync(app =>
         {
@@ -292,7 +292,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Error_page_in_an_idempotent_group_does_not_need_a_key_of_its_own()
+    public async Task Error_page_does_not_require_its_own_idempotency_key()
     {
         await StartAsync(app =>
         {
@@ -306,7 +306,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task Named_write_throws_after_the_response_has_started_streaming()
+    public async Task Writing_to_Redis_throws_after_the_response_has_started_streaming()
     {
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, HttpResponse response) =>
         {
@@ -369,7 +369,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData("text/plain", TooLarge)]
     [InlineData("text/event-stream", 1)]
-    public async Task Final_commit_is_rejected_if_its_response_cannot_be_stored(string type, int length)
+    public async Task Transaction_is_not_committed_when_its_HTTP_response_cannot_be_stored(string type, int length)
     {
         await StartAsync(app => app.MapPost("/", (IIdempotentRequest request) => request.CommitAsync(async tx =>
         {
@@ -401,7 +401,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     [Theory]
     [InlineData("key")]
     [InlineData(null)]
-    public async Task Unnamed_write_throws_an_error_that_explains_the_fix(string? key)
+    public async Task Write_that_bypasses_the_idempotency_API_throws_a_helpful_error(string? key)
     {
         await StartAsync(app => app.MapPost("/", (IRedisStore store) => store.TransactAsync(tx => tx.CreditAsync("a")))
             .RequireIdempotencyKey(options => options.IsOptional = true));
@@ -413,7 +413,7 @@ public sealed class IdempotentEndpointTests(RedisFixture redis) : IClassFixture<
     }
 
     [Fact]
-    public async Task OnceAsync_write_runs_once_but_a_repeatable_write_runs_on_every_attempt()
+    public async Task Retry_skips_run_once_writes_but_repeats_writes_marked_as_repeatable()
     {
         await StartAsync(app => app.MapPost("/", async (IIdempotentRequest request, IRedisStore store) =>
         {

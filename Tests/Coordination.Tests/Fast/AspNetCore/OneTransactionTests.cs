@@ -65,7 +65,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Simultaneous_request_with_the_same_key_and_other_content_gets_422()
+    public async Task Concurrent_request_with_the_same_idempotency_key_and_another_body_gets_422()
     {
         await using var app = await StartAsync(async (string id, IIdempotentRequest request) =>
         {
@@ -102,7 +102,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData("named")]
     [InlineData("event")]
     [InlineData("forget")]
-    public async Task Write_outside_the_final_commit_throws_an_error_that_explains_the_fix(string kind)
+    public async Task Single_transaction_endpoint_rejects_any_additional_write(string kind)
     {
         await using var app = await StartAsync((IIdempotentRequest request, IRedisStore store, IEventPublisher events) => kind switch
         {
@@ -156,7 +156,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Request_commits_nothing_if_an_older_version_claims_its_idempotency_key()
+    public async Task Request_commits_nothing_if_an_older_app_version_takes_its_idempotency_key()
     {
         await using var old = await StartAsync(() => Results.StatusCode(503), key => key.IsOneTransaction = false);
         await using var upgraded = await StartAsync(async (IIdempotentRequest request) =>

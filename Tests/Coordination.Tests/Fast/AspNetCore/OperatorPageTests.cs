@@ -35,7 +35,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Page_lists_pauses_and_deletes_the_backlog_of_a_key()
+    public async Task Operator_can_list_pause_and_delete_the_queued_events_of_one_tenant()
     {
         await using var host = await StartAsync();
         using var worker = await StartWorkerAsync(host, isFair: true);
@@ -80,7 +80,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Instance_without_heartbeats_is_shown_as_stopped_until_its_successor_starts()
+    public async Task Instance_without_heartbeats_is_shown_as_stopped_until_it_is_replaced()
     {
         await using var host = await StartAsync();
         var reporter = host.Get<DeploymentRoot>().Reporter;
@@ -157,7 +157,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Operator_retries_one_event_now_and_still_sees_its_earlier_error()
+    public async Task Operator_can_retry_an_event_immediately_and_still_see_its_last_error()
     {
         await using var host = await StartAsync();
         await host.FailOnceAsync(new("order-1", "Hello"));
@@ -218,7 +218,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Page_shows_only_allowed_record_types_and_redacts_their_hidden_values()
+    public async Task Page_shows_only_allowed_record_types_and_redacts_sensitive_fields()
     {
         await using var host = await StartAsync();
         var store = host.Get<IRedisStore>();
@@ -233,7 +233,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task Record_is_shown_with_its_latest_history_events_and_hidden_values_are_redacted()
+    public async Task Page_shows_the_recent_history_of_a_record_with_sensitive_fields_redacted()
     {
         await using var host = await StartAsync();
         await host.Get<IRedisStore>().TransactAsync(async tx =>
@@ -259,7 +259,7 @@ public sealed class OperatorPageTests
     [InlineData("done")]
     [InlineData("pending")]
     [InlineData("scheduled")]
-    public async Task List_omits_large_values_until_the_event_is_opened(string state)
+    public async Task Event_list_omits_large_values_until_the_event_is_opened(string state)
     {
         await using var host = await StartAsync();
         var large = new MailRequested("order-1", "Large", "swordfish", new(new string('x', 300_000) + "needle", "4111-1111"));
@@ -281,7 +281,7 @@ public sealed class OperatorPageTests
     }
 
     [Fact]
-    public async Task List_hides_an_error_that_may_quote_an_omitted_value()
+    public async Task Event_list_hides_the_error_text_of_an_event_that_is_too_large_to_redact()
     {
         await using var host = await StartAsync();
         // The error quotes the subject, which is also the hidden number of the card.

@@ -33,7 +33,7 @@ public sealed class SlotClaimsTests
     }
 
     [Fact]
-    public void Claim_with_a_lower_epoch_succeeds_only_after_the_owner_releases_the_slot()
+    public void Node_with_a_lower_config_epoch_gets_a_slot_only_after_its_owner_releases_it()
     {
         _claims.Apply(View("a", "a master - 9 0-100", "c master - 2 101-16383"));
         Assert.False(_claims.Apply(View("c", "a master - 9", "c master - 2 0-16383")));

@@ -16,7 +16,7 @@ public sealed class PromotableReplicasTests
     public PromotableReplicasTests() => _replicas = new(_clock);
 
     [Fact]
-    public void Replicas_reported_by_different_Sentinels_are_combined()
+    public void Replica_lists_from_different_Sentinels_are_merged()
     {
         Heard(1, [InSync("a")]);
         Heard(2, [InSync("b")]);
@@ -37,7 +37,7 @@ public sealed class PromotableReplicasTests
     [Theory]
     [InlineData(true, 1)]
     [InlineData(false, 2)]
-    public void Replica_that_lost_its_link_stops_counting_but_a_promoted_one_still_counts(bool isReplica,
+    public void Disconnected_replica_is_not_counted_as_promotable_unless_already_promoted(bool isReplica,
         int expected)
     {
         Heard(1, [InSync("a"), new("b", IsInSync: false, IsOutOfSync: isReplica, AskedAt: 3000)]);
@@ -55,7 +55,7 @@ public sealed class PromotableReplicasTests
     [Theory]
     [InlineData("master", 1)]
     [InlineData("master,s_down", 2)]
-    public void Excluded_replica_is_counted_only_when_a_failover_may_be_imminent(string flags, int expected)
+    public void Replica_excluded_from_failover_is_counted_only_when_a_failover_may_be_near(string flags, int expected)
     {
         Heard(1, [InSync("a"), InSync("b") with { IsExcluded = true }], flags);
         Assert.Equal(expected, _replicas.Of(s_primary, new Dictionary<string, long> { ["a"] = 1, ["b"] = 1 }, majority: 1).Count);
@@ -87,7 +87,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void Count_is_complete_when_all_listed_replicas_are_known_to_be_connected()
+    public void Replica_count_is_complete_when_all_listed_replicas_are_connected()
     {
         Heard(1, [InSync("a"), InSync("b")]);
         Assert.False(_replicas.Of(s_primary, s_none, majority: 1).IsComplete);
@@ -103,7 +103,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void Cached_count_is_invalidated_by_a_new_Sentinel_report_or_a_changed_majority()
+    public void Cached_replica_count_is_invalidated_by_a_new_Sentinel_report_or_quorum()
     {
         Heard(1, [InSync("a")]);
         var count = _replicas.Of(s_primary, Following("a"), majority: 1);
@@ -122,7 +122,7 @@ public sealed class PromotableReplicasTests
     }
 
     [Fact]
-    public void Cached_count_expires_when_the_Sentinel_reports_become_stale()
+    public void Cached_replica_count_expires_when_the_Sentinel_reports_become_stale()
     {
         Heard(1, [InSync("a"), InSync("b")]);
         Heard(2, [InSync("a")]);

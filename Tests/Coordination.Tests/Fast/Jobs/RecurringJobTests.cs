@@ -79,7 +79,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData("2026-03-28T23:00Z")]
     [InlineData("2026-10-24T22:00Z")]
-    public async Task Each_occurrence_runs_once_across_instances_when_daylight_saving_changes(string start)
+    public async Task Job_runs_once_per_scheduled_time_across_instances_when_daylight_saving_changes(string start)
     {
         await using var scene = new JobScene(redis.ConnectionString, start);
         var older = await StartAsync();
@@ -128,7 +128,7 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Occurrence_dropped_by_a_schedule_change_is_reported()
+    public async Task Job_run_that_a_schedule_change_skips_is_reported()
     {
         await using var scene = new JobScene(redis.ConnectionString, "2026-01-01T01:59Z");
         await (await scene.StartAsync("0 2 * * *")).DisposeAsync();
@@ -149,11 +149,11 @@ public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisF
     [InlineData("0 2 L * *", "2026-01-31T02:00Z")]
     [InlineData("0 2 * * 5#3", "2026-01-16T02:00Z")]
     [InlineData("0 0 31 2 *", null)]
-    public void Cronos_cron_syntax_is_accepted(string cron, string? next)
+    public void Cron_syntax_of_the_Cronos_library_is_accepted(string cron, string? next)
         => Assert.Equal(next is null ? null : At(next), new CronSchedule(cron, "UTC", "report").Next(At("2026-01-01T12:00Z")));
 
     [Fact]
-    public void Cron_H_field_spreads_jobs_and_gives_each_job_a_stable_time()
+    public void Hashed_cron_field_spreads_jobs_and_gives_each_job_a_stable_time()
     {
         new ServiceCollection().AddRedisCoordinationCore().AddRecurringJob<Job>("report", "H 2 * * *");
 

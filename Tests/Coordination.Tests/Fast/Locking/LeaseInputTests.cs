@@ -53,11 +53,11 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Keys_that_differ_by_their_braces_have_separate_queues()
+    public void Leases_whose_names_differ_only_in_braces_have_separate_wait_queues()
         => Assert.NotEqual(new LeaseKeys("twin").Queue, new LeaseKeys("{twin}").Queue);
 
     [Fact]
-    public async Task Names_reserved_for_helper_keys_are_rejected_for_every_lease_type()
+    public async Task Lease_names_that_collide_with_internal_Redis_keys_are_rejected()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var provider in new[] { client.Leases, client.SharedLeases.Shared, client.SharedLeases.Exclusive })
@@ -102,7 +102,7 @@ public sealed class LeaseInputTests(RedisFixture redis) : IClassFixture<RedisFix
     [InlineData("Stühle/椅子/🪑")]
     [InlineData("{")]
     [InlineData("}{")]
-    public async Task Any_other_text_is_accepted_as_a_lease_name(string resource)
+    public async Task Lease_name_may_contain_any_text_that_is_not_reserved(string resource)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using (await client.Leases.AcquireAsync(resource))

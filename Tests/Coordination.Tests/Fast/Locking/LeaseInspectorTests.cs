@@ -47,7 +47,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Finder_lists_a_held_lease_but_not_a_released_one()
+    public async Task Lease_listing_includes_held_leases_but_not_released_ones()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync("{found}:held", s_long);
@@ -59,7 +59,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Inspector_shows_an_unconfirmed_handoff_as_held_and_not_as_waiting()
+    public async Task Inspector_shows_a_lease_as_held_while_it_passes_to_the_next_waiter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         // Creates the state after a hand-off. The next holder is first in the queue, marked with an asterisk, followed by another waiter.
@@ -74,7 +74,7 @@ public sealed class LeaseInspectorTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Inspector_shows_a_foreign_lock_and_fails_for_a_key_of_the_wrong_type()
+    public async Task Inspector_shows_a_lock_set_by_another_client_and_rejects_other_key_types()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var inspector = new LeaseInspector(client.Deployment);

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Handoff_check_stops_when_the_lease_is_free_and_has_no_waiters()
+    public async Task Reassigning_a_free_lease_without_waiters_leaves_no_keys_in_Redis()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var script = new LeaseScript(client.Deployment);
@@ -133,7 +133,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Handoff_stays_provisional_until_the_waiter_confirms_it_and_gets_the_full_TTL()
+    public async Task Waiter_gets_the_full_TTL_only_after_it_confirms_the_lease_handed_to_it()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (keys, timeout) = (LeaseKeys.Of("marked"), TimeSpan.FromHours(1));

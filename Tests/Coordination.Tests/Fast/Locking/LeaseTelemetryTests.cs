@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking;
 public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Lease_span_has_the_resource_family_in_its_name_and_records_queue_and_handoff()
+    public async Task Lease_span_is_named_after_the_resource_prefix_and_records_the_queue_position()
     {
         using var root = new Activity("test").Start();
         using var telemetry = new Telemetry();
@@ -31,7 +31,7 @@ public sealed class LeaseTelemetryTests(RedisFixture redis) : IClassFixture<Redi
     }
 
     [Fact]
-    public async Task Lease_metrics_cover_handoffs_waits_and_holds_without_the_resource_name()
+    public async Task Lease_metrics_are_not_tagged_with_the_resource_name()
     {
         using var telemetry = new Telemetry();
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

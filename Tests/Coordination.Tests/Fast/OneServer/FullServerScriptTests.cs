@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Fast.OneServer;
 public sealed class FullServerScriptTests
 {
     [Fact]
-    public async Task Durable_script_needs_the_allow_oom_flag_when_Redis_is_out_of_memory()
+    public async Task Script_runs_on_an_out_of_memory_server_only_if_it_is_flagged_to_allow_that()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -27,6 +27,6 @@ public sealed class FullServerScriptTests
     [InlineData("-- A comment.\nreturn 1")]
     [InlineData("#!lua\nreturn 1")]
     [InlineData("return 1")]
-    public void Allow_oom_flag_replaces_an_empty_or_comment_first_line(string text)
+    public void Out_of_memory_flag_replaces_a_blank_or_comment_first_line_of_the_script(string text)
         => Assert.Equal("#!lua flags=allow-oom\nreturn 1", RedisScript.FromText("flag", text).EvenIfFull.Text);
 }

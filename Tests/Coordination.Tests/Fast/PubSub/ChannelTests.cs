@@ -55,7 +55,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public async Task Messages_dropped_for_a_slow_handler_are_reported_as_a_gap_with_their_count()
+    public async Task Subscriber_is_told_how_many_messages_were_dropped_because_it_was_too_slow()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = new TestChannel(client.Deployment, "slow", capacity: 3);
@@ -84,7 +84,7 @@ public sealed class ChannelTests(RedisFixture redis) : IClassFixture<RedisFixtur
     }
 
     [Fact]
-    public void Gap_marker_does_not_use_up_buffer_capacity()
+    public void Notice_about_lost_messages_does_not_use_up_buffer_capacity()
     {
         var buffer = new ChannelBuffer(capacity: 1);
         buffer.AddGap(ChannelGapReason.Interrupted, 0);

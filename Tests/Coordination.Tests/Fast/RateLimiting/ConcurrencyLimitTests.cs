@@ -36,7 +36,7 @@ public sealed class ConcurrencyLimitTests(RedisFixture redis) : ConcurrencyLimit
     }
 
     [Fact]
-    public async Task Lease_reports_the_remaining_permits_and_returns_its_own_only_once()
+    public async Task Rate_limit_lease_reports_the_remaining_permits_and_is_released_only_once()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.Create(Limited("told", 5), "x");

@@ -129,7 +129,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
         }));
 
     [Fact]
-    public void Greedy_callers_get_98_percent_of_a_sliding_window_limit()
+    public void Greedy_callers_can_use_at_least_98_percent_of_a_sliding_window_limit()
     {
         var limit = new SlidingWindowLimit { Policy = "greedy", PermitLimit = 37, Window = TimeSpan.FromSeconds(10) };
         var clock = Clock(limit);
@@ -168,7 +168,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Setting_the_clock_forward_grants_at_most_one_extra_limit_of_permits()
+    public void Setting_the_clock_forward_grants_at_most_one_extra_window_of_permits()
     {
         TimedRateLimit[] limits =
         [
@@ -223,7 +223,7 @@ public sealed class LimitModelTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public void Permits_returned_within_their_segment_are_not_credited_twice()
+    public void Permits_returned_to_a_sliding_window_are_not_credited_twice()
     {
         var clock = Clock(new SlidingWindowLimit { Policy = "segment", PermitLimit = 10, Window = TimeSpan.FromSeconds(1) });
         clock.Ask(Start, -3, clock.Ask(Start, 7).Ticket);

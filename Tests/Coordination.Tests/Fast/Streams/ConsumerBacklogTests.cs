@@ -41,7 +41,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     [Theory]
     [InlineData(2, null)]
     [InlineData(null, 100.0)]
-    public Task Backlog_drains_when_Redis_is_out_of_memory_and_the_group_has_a_limit(int? concurrency, double? rate)
+    public Task Backlog_drains_when_Redis_is_out_of_memory_and_concurrency_is_limited(int? concurrency, double? rate)
         => DrainAsync(new() { Group = "g", MaxGroupConcurrency = concurrency, MaxGroupRate = rate }, _ => Task.CompletedTask);
 
     [Fact]
@@ -89,7 +89,7 @@ public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Events_beyond_MaxPending_wait_in_the_stream_and_no_retry_comes_early()
+    public async Task Consumer_stops_reading_at_MaxPending_and_does_not_retry_events_early()
     {
         const int Events = 60;
         var (clock, day) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromDays(1));

@@ -18,7 +18,7 @@ public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Pause_applies_to_partitions_in_which_the_group_is_created_later()
+    public async Task Pausing_a_group_also_covers_partitions_that_it_joins_later()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("half", 2);

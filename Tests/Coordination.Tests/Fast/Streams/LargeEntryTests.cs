@@ -14,7 +14,7 @@ public sealed class LargeEntryTests(RedisFixture redis) : IClassFixture<RedisFix
     private const long Most = 2 * ReadSize.MaxBytes;
 
     [Fact]
-    public void Entries_behind_an_earlier_one_with_their_key_use_only_a_few_megabytes()
+    public void Events_queued_behind_the_same_ordering_key_use_only_a_few_megabytes()
     {
         // The reader continues beyond such entries, so the number of pending entries does not show their memory.
         var inFlight = new InFlightEntries(TimeProvider.System, maxCount: 1000);

@@ -7,7 +7,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     private static readonly string[] s_all = ["Ada Lovelace", "Alan Turing", "Grace Hopper"];
 
     [Fact]
-    public async Task Current_topic_reads_events_of_several_schema_versions()
+    public async Task Events_of_older_schema_versions_are_read_as_the_current_version()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(First("{journal}"), new Named("Ada Lovelace"));
@@ -22,7 +22,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     }
 
     [Fact]
-    public async Task Event_that_cannot_be_upcast_becomes_a_dead_letter()
+    public async Task Event_that_cannot_be_upgraded_to_the_current_schema_becomes_a_dead_letter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.PublishAsync(First("{incurable}"), new Named("Plato"));
@@ -37,7 +37,7 @@ public sealed class SchemaVersionTests(RedisFixture redis) : SchemaVersionTestBa
     }
 
     [Fact]
-    public void Upcasts_must_be_for_distinct_earlier_versions()
+    public void Each_schema_upgrade_must_start_from_a_distinct_earlier_version()
     {
         Assert.Throws<InvalidOperationException>(() => Second("k").With(events => events.Upcast<Named>(2, v => new("", v.Name))));
         Assert.Throws<ArgumentException>(() => Second("k").With(events => events.Upcast<Named>(1, v => new("", v.Name))));

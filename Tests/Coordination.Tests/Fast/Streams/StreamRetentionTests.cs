@@ -86,7 +86,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task New_group_replays_from_a_time_or_an_entry()
+    public async Task New_consumer_group_can_start_from_a_given_time_or_entry_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;
@@ -133,7 +133,7 @@ public sealed class StreamRetentionTests(RedisFixture redis) : IClassFixture<Red
     }
 
     [Fact]
-    public async Task Queue_mode_deletes_entries_after_every_group_has_handled_them()
+    public async Task Stream_configured_as_a_queue_deletes_entries_that_every_group_has_handled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var groups = client.Groups;

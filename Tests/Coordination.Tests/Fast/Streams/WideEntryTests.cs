@@ -43,7 +43,7 @@ public sealed class WideEntryTests(RedisFixture redis) : IClassFixture<RedisFixt
     }
 
     [Fact]
-    public async Task Requeued_entry_keeps_its_plain_fields_and_has_a_single_group_field()
+    public async Task Requeued_entry_keeps_its_fields_and_names_its_target_group_only_once()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var id = await client.Database.StreamAddAsync("{narrow}:dead", "dead_group", "g");

@@ -20,7 +20,7 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Span_is_named_after_its_record_types_or_else_its_streams()
+    public async Task Transaction_span_is_named_after_the_record_types_or_streams_that_it_uses()
     {
         await using var host = await StartAsync();
         using var root = new Activity("test").Start();

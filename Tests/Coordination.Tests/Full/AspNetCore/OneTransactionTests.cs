@@ -50,7 +50,7 @@ public sealed class OneTransactionTests
     }
 
     [Fact]
-    public async Task Duplicate_gets_the_response_only_when_it_is_durable()
+    public async Task Duplicate_request_is_answered_only_after_the_stored_response_is_durable()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];

@@ -35,7 +35,7 @@ public sealed class RateLimitMiddlewareTests(RedisFixture redis) : IClassFixture
 
     [Theory]
     [MemberData(nameof(Limits), DisableDiscoveryEnumeration = true)]
-    public async Task Request_counts_once_against_a_local_limit_that_precedes_a_shared_limit(
+    public async Task Request_is_counted_once_when_local_and_Redis_rate_limiters_are_combined(
         RedisRateLimit limit, bool isChained)
     {
         await using var app = await StartAsync((options, limiters) =>

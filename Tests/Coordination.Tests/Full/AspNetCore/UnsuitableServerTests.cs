@@ -24,7 +24,7 @@ public sealed class UnsuitableServerTests
     }
 
     [ProgramFact(RequiredProgram.Python)]
-    public async Task Server_without_streams_that_starts_late_is_unhealthy_until_replaced()
+    public async Task Server_without_stream_support_is_unhealthy_even_if_it_starts_late()
     {
         await using var redis = await ManagedRedis.StartAsync("no-streams");
         await using var placeholder = await OwnServers.StartAsync();

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Full.Cluster;
 public sealed class ClusterChannelTests(ClusterFixture redis)
 {
     [Fact]
-    public async Task Sharded_subscription_follows_its_slot_and_reports_the_gap()
+    public async Task Sharded_subscription_follows_a_moved_slot_and_reports_possible_message_loss()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);

@@ -29,7 +29,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Release_notifies_only_its_waiter_through_the_shard_that_owns_the_lease()
+    public async Task Lease_release_notifies_only_the_next_waiter_on_the_shard_that_owns_the_lease()
     {
         await using var one = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -93,7 +93,7 @@ public sealed class ClusterLeaseTests(ClusterFixture redis)
     }
 
     [Fact]
-    public async Task Guarded_script_runs_on_every_shard_and_rejects_keys_of_other_slots()
+    public async Task Script_under_a_lease_runs_on_every_shard_and_rejects_keys_of_other_slots()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         foreach (var tag in Tags.OfAll(redis.Cluster))

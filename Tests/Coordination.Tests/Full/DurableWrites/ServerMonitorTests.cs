@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.DurableWrites;
 public sealed class ServerMonitorTests(SentinelFixture redis) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Host_reports_replica_lag_and_quorum_metrics_and_follows_the_primary()
+    public async Task Host_reports_replication_metrics_and_follows_the_primary_after_a_failover()
     {
         using var telemetry = new Telemetry();
         var builder = Host.CreateApplicationBuilder();

@@ -30,6 +30,6 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public Task Killed_replica_must_acknowledge_writes_unless_Sentinels_report_it_down()
+    public Task Writes_wait_for_a_killed_replica_until_Sentinels_report_it_down()
         => LostReplicaAsync(isFrozen: false);
 }

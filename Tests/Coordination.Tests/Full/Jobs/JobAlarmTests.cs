@@ -32,7 +32,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Occurrence_that_keeps_being_interrupted_is_reported_until_it_succeeds()
+    public async Task Job_that_keeps_being_interrupted_raises_an_alarm_until_it_succeeds()
     {
         var isDown = true;
         await using var scene = new JobScene(redis.ConnectionString, Before)
@@ -49,7 +49,7 @@ public sealed class JobAlarmTests(RedisFixture redis) : IClassFixture<RedisFixtu
     }
 
     [Fact]
-    public async Task Job_that_skips_missed_runs_tolerates_a_short_delay_and_reports_a_long_one()
+    public async Task Job_set_to_skip_missed_runs_still_runs_after_a_short_delay_but_not_a_long_one()
     {
         using var telemetry = new Telemetry();
         await using var scene = new JobScene(redis.ConnectionString, Before);

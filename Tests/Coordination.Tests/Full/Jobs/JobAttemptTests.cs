@@ -55,7 +55,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Stopping_instance_lets_its_run_finish()
+    public async Task Instance_that_is_shutting_down_lets_its_running_job_finish()
     {
         var end = new TaskCompletionSource();
         await using var scene = new JobScene(redis.ConnectionString, Before) { Work = (_, token) => end.Task.WaitAsync(token) };
@@ -73,7 +73,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Run_interrupted_by_shutdown_is_retried_without_using_an_attempt()
+    public async Task Job_interrupted_by_shutdown_is_retried_without_counting_as_a_failed_attempt()
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {
@@ -144,7 +144,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Outage_of_Redis_within_a_run_does_not_use_an_attempt()
+    public async Task Redis_outage_during_a_job_does_not_count_as_a_failed_attempt()
     {
         await using var scene = new JobScene(redis.ConnectionString, Before)
         {
@@ -156,7 +156,7 @@ public sealed class JobAttemptTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Job_waits_for_a_missing_replica_without_using_an_attempt()
+    public async Task Waiting_for_a_missing_replica_does_not_count_as_a_failed_job_attempt()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0 });
         await using var scene = new JobScene(own.ConnectionString, Before)

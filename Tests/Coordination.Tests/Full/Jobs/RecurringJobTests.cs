@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Jobs;
 public sealed class RecurringJobTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Each_occurrence_runs_once_even_if_instances_stop_and_their_clocks_differ()
+    public async Task Job_runs_once_per_scheduled_time_even_if_instances_stop_and_clocks_differ()
     {
         await using var scene = new JobScene(redis.ConnectionString);
         var clocks = new[] { 0, 2, -2 }.Select(seconds => new SkewedClock(TimeSpan.FromSeconds(seconds))).ToList();

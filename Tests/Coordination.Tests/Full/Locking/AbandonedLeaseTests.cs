@@ -36,7 +36,7 @@ public sealed class AbandonedLeaseTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Abandoned_permit_expires()
+    public async Task Abandoned_semaphore_permit_expires()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await AbandonAsync(client.Semaphores.WithPermits(1));

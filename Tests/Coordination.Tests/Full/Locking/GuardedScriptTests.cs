@@ -78,7 +78,7 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
     }
 
     [Fact]
-    public async Task Durable_script_waits_for_the_holder()
+    public async Task Durable_script_waits_until_the_lease_holder_releases_the_lease()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMinutes(1) });
@@ -115,7 +115,7 @@ public sealed class GuardedScriptTests(ReplicaFixture redis) : IClassFixture<Rep
     }
 
     [Fact]
-    public async Task Cancelled_script_never_runs_under_the_next_holders_lease()
+    public async Task Cancelled_script_does_not_run_after_its_lease_has_passed_to_another_caller()
     {
         await using var direct = await TestClient.ConnectAsync(redis.ConnectionString);
         using var proxy = new FaultyProxy(redis.ConnectionString);

@@ -80,7 +80,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task Free_lease_is_reassigned_to_the_first_waiter()
+    public async Task Free_lease_goes_to_the_first_waiter_when_Redis_is_out_of_memory()
     {
         var keys = LeaseKeys.Of("full:free");
         await _client.Database.SortedSetAddAsync(keys.Queue, "waiter", 7);
@@ -93,7 +93,7 @@ public sealed class LeaseMemoryTests(LeaseMemoryTests.Servers redis) : IClassFix
     }
 
     [Fact]
-    public async Task Single_attempt_reports_out_of_memory_even_if_the_lease_is_held()
+    public async Task Acquire_without_waiting_reports_that_Redis_is_out_of_memory()
     {
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await other.Leases.AcquireAsync("full:held", s_long);

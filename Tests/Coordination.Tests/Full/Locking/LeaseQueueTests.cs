@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_handoff_timeout()
+    public async Task Waiters_of_a_dead_process_delay_the_queue_by_only_one_timeout()
     {
         // The test fails if each of the twenty dead waiters delays the next one by the hand-off timeout.
         var options = s_long with { HandoffTimeout = TimeSpan.FromSeconds(2) };
@@ -28,7 +28,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Handoff_during_a_subscription_outage_is_detected_after_reconnecting()
+    public async Task Waiter_notices_after_reconnecting_that_the_lease_was_handed_to_it()
     {
         await using var holder = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -84,7 +84,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Waiter_with_a_short_handoff_timeout_does_not_shorten_the_queue_expiry()
+    public async Task Waiter_with_a_short_timeout_does_not_shorten_the_expiry_of_the_wait_queue()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.Database.StringSetAsync("kept:{default}", "somebody", TimeSpan.FromMinutes(1));

@@ -9,7 +9,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task Local_handoff_completes_without_waiting_for_the_server()
+    public async Task Lease_passes_to_a_waiter_in_the_same_process_without_a_server_round_trip()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString);
@@ -34,7 +34,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     [InlineData("next:8 previous", true)]
     [InlineData("next:8 other", false)]
     [InlineData("next:8", false)]
-    public async Task Local_successor_counts_as_the_holder_before_the_server_records_the_handoff(
+    public async Task Waiter_in_the_same_process_holds_the_lease_before_Redis_records_the_change(
         string holder, bool isHolder)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -45,7 +45,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Local_successor_loses_the_lease_at_once_if_another_client_holds_the_key()
+    public async Task Lease_passed_within_a_process_is_lost_if_another_client_holds_its_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (held, waiting) = await HeldWithWaiterAsync(client, "local-stolen");
@@ -60,7 +60,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Local_handoff_respects_the_shorter_TTL_of_the_next_caller()
+    public async Task Lease_passed_within_a_process_uses_the_shorter_TTL_of_its_new_holder()
     {
         await using var server = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(server.ConnectionString);

@@ -16,10 +16,10 @@ public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBa
     [ProgramTheory(RequiredProgram.Python)]
     [InlineData("keep")]
     [InlineData("silent")]
-    public Task Work_resumes_after_a_failover(string mode) => FailOverAsync(mode);
+    public Task Client_recovers_from_a_failover_behind_a_single_address(string mode) => FailOverAsync(mode);
 
     [ProgramFact(RequiredProgram.Python)]
-    public Task Work_resumes_even_if_the_old_primary_hides_its_role()
+    public Task Client_recovers_from_a_failover_even_if_the_old_primary_hides_its_role()
         => FailOverAsync("keep", "redis-cloud-essentials");
 
     [ProgramTheory(RequiredProgram.Python)]

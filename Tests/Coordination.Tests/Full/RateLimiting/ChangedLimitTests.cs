@@ -47,7 +47,7 @@ public sealed class ChangedLimitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Processes_with_different_limits_count_the_same_permits()
+    public async Task Processes_with_different_limit_settings_share_one_usage_counter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var high = client.Limiters.Create(Bucket(1000, 1, TimeSpan.FromHours(1)).Patient(), "mixed");

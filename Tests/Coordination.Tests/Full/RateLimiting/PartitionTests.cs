@@ -12,7 +12,7 @@ public sealed class PartitionTests(RedisFixture redis) : IClassFixture<RedisFixt
     ];
 
     [Fact]
-    public async Task Each_partition_has_its_own_limit_and_a_short_key_whatever_its_name()
+    public async Task Each_rate_limit_partition_is_independent_and_has_a_short_Redis_key()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var limiter = client.Limiters.CreatePartitioned<string>(

@@ -99,7 +99,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
 
     [Theory]
     [MemberData(nameof(Kinds))]
-    public async Task Only_an_occasional_probe_call_waits_for_an_unresponsive_server(string kind)
+    public async Task Only_an_occasional_call_waits_for_Redis_while_it_is_unresponsive(string kind)
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(
@@ -128,7 +128,7 @@ public sealed class UnavailableTests(RedisFixture redis) : IClassFixture<RedisFi
     }
 
     [Fact]
-    public async Task Caller_that_is_cancelled_during_an_outage_gets_only_a_cancellation()
+    public async Task Caller_cancelled_during_an_outage_gets_a_cancellation_and_no_other_error()
     {
         await using var client = await ConnectAsync();
         await using var limiter = client.Limiters.Create(

@@ -55,7 +55,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Handler_can_postpone_an_event_without_using_an_attempt()
+    public async Task Handler_can_postpone_an_event_without_it_counting_as_a_failed_attempt()
     {
         var (clock, delay) = (new FakeTimeProvider(DateTimeOffset.UtcNow), TimeSpan.FromSeconds(30));
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString, clock);
@@ -138,7 +138,7 @@ public sealed class BlamelessFailureTests(RedisFixture redis) : BlamelessFailure
     }
 
     [Fact]
-    public async Task Crash_during_the_last_attempt_is_attributed_to_only_one_event()
+    public async Task Crash_during_a_last_attempt_does_not_dead_letter_other_running_events()
     {
         const int Events = 20;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

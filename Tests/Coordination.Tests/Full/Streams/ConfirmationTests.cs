@@ -49,7 +49,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Unreplicated_event_is_retried_without_using_an_attempt()
+    public async Task Event_that_is_not_yet_replicated_is_retried_without_counting_as_a_failure()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(new() { AcknowledgeTimeout = TimeSpan.FromMilliseconds(300) });
@@ -94,7 +94,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     [Theory]
     [InlineData(false)]
     [InlineData(true)] // The last event was appended again on the new primary, and got the same entry id.
-    public async Task Partly_lost_batch_is_verified_event_by_event(bool hasLast)
+    public async Task Events_of_a_batch_are_checked_individually_after_a_failover_loses_some(bool hasLast)
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -119,7 +119,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Lost_event_that_reappears_with_the_same_entry_id_stays_pending()
+    public async Task Event_lost_in_a_failover_stays_pending_if_it_reappears_with_the_same_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();
@@ -172,7 +172,7 @@ public sealed class ConfirmationTests(ReplicaFixture redis) : IClassFixture<Repl
     }
 
     [Fact]
-    public async Task Lost_event_is_not_confused_with_a_new_event_that_reuses_its_entry_id()
+    public async Task Event_lost_in_a_failover_is_not_confused_with_a_new_event_with_the_same_id()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

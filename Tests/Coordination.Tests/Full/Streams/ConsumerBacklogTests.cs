@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerBacklogTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Ordering_key_that_throws_once_does_not_stall_a_consumer_at_its_limit()
+    public async Task Consumer_at_its_pending_limit_recovers_when_the_ordering_key_function_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{stuck}", 0, 100);

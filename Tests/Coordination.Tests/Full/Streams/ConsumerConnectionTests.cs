@@ -10,7 +10,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class ConsumerConnectionTests
 {
     [Fact]
-    public async Task Partitions_share_one_connection_and_are_woken_by_messages()
+    public async Task All_partitions_of_a_consumer_share_one_connection_and_wake_on_notifications()
     {
         await using var own = await OwnServers.StartAsync();
         // This clock never advances, so no reader polls.
@@ -91,7 +91,7 @@ public sealed class ConsumerConnectionTests
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Group_at_the_connection_limit_is_degraded_until_it_can_read(int partitions)
+    public async Task Consumer_is_degraded_while_Redis_has_reached_its_connection_limit(int partitions)
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);

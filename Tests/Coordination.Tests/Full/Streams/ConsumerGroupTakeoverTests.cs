@@ -27,7 +27,7 @@ public sealed class ConsumerGroupTakeoverTests(RedisFixture redis) : IClassFixtu
     }
 
     [Fact]
-    public async Task Running_handler_keeps_its_entry_from_becoming_idle()
+    public async Task Entry_is_not_considered_idle_while_its_handler_is_running()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await client.AppendNumbersAsync("{refreshed}", 0, 1);

@@ -25,7 +25,7 @@ public sealed class DivergedPrimaryTests
     [InlineData(Ending.Handled, true)]
     [InlineData(Ending.DeadLetter, false)]
     [InlineData(Ending.Retry, false)]
-    public async Task Event_that_reuses_the_id_of_a_lost_entry_stays_pending_until_it_is_handled(Ending ending,
+    public async Task Event_that_reuses_an_id_lost_in_a_failover_stays_pending_until_handled(Ending ending,
         bool deleteHandled)
     {
         var stream = $"{{diverged-{ending}-{deleteHandled}}}";

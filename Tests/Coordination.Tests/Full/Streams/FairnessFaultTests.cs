@@ -35,7 +35,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Events_of_a_crashed_instance_run_before_later_events_with_the_same_key()
+    public async Task Events_of_a_crashed_instance_run_before_later_events_of_the_same_tenant()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -59,7 +59,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Backlog_survives_trimming_and_drains_when_Redis_is_out_of_memory()
+    public async Task Tenant_backlog_survives_trimming_and_drains_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -80,7 +80,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Group_with_fairness_keys_needs_only_the_ACL_rules_of_a_handler()
+    public async Task Fair_scheduling_needs_no_more_ACL_permissions_than_an_ordinary_handler()
     {
         await using var own = await OwnServers.StartAsync();
         await using var admin = await TestClient.ConnectAsync(own.ConnectionString);
@@ -104,7 +104,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Group_whose_keys_are_all_paused_does_not_look_stopped()
+    public async Task Consumer_group_is_not_reported_as_stopped_when_all_its_tenants_are_paused()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -125,7 +125,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Other_clients_see_the_true_delivery_count_of_a_fair_event()
+    public async Task Delivery_count_in_Redis_is_accurate_with_fair_scheduling()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -149,7 +149,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Holding_back_a_group_also_stops_handlers_that_wait_for_a_permit()
+    public async Task Postponing_a_whole_group_also_stops_handlers_waiting_for_the_rate_limit()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);
@@ -170,7 +170,7 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
-    public async Task Backlog_waits_for_MaxGroupRate_in_Redis_so_that_a_quiet_key_overtakes_it()
+    public async Task Quiet_tenant_overtakes_the_backlog_of_a_busy_one_under_a_group_rate_limit()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

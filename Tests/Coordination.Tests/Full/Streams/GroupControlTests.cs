@@ -14,7 +14,7 @@ namespace AspireRedis.Coordination.Tests.Full.Streams;
 public sealed class GroupControlTests(RedisFixture redis) : IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Pause_stops_reads_retries_and_takeovers_in_all_instances()
+    public async Task Pausing_a_group_stops_all_event_processing_in_all_instances()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var (topic, isDown) = (Numbered.Topic("{paused}"), true);

@@ -9,7 +9,7 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData(1)]
     [InlineData(4)]
-    public async Task Group_restart_under_load_applies_each_event_once_in_the_new_epoch(int partitions)
+    public async Task Restarting_a_group_under_load_replays_each_event_exactly_once(int partitions)
     {
         const int Events = 600;
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -79,7 +79,7 @@ public sealed class GroupRestartTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Restart_is_rejected_if_one_partition_lacks_events()
+    public async Task Group_restart_is_rejected_if_a_partition_no_longer_has_the_requested_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("trimmed", 2);

@@ -185,7 +185,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Partition_owner_retries_an_event_that_it_had_left_for_a_newer_version()
+    public async Task Partition_owner_retries_an_event_that_it_had_skipped_as_too_new()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("postponed", 2);
@@ -198,7 +198,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Event_taken_by_a_late_read_of_a_former_owner_is_handled_before_newer_ones()
+    public async Task Event_read_late_by_a_former_partition_owner_is_handled_before_newer_events()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("late-read", 2);
@@ -252,7 +252,7 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Partitions_share_the_concurrency_limit_and_queue_mode_deletes_handled_events()
+    public async Task Concurrency_limit_and_deletion_of_handled_events_apply_across_partitions()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         var topic = Numbered.Topic("limited", 4);

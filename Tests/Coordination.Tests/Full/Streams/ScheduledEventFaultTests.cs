@@ -12,7 +12,7 @@ public sealed class ScheduledEventFaultTests(RedisFixture redis) : IClassFixture
     [InlineData(5)]
     [InlineData(6)]
     [InlineData(7)]
-    public async Task Scheduled_event_arrives_once_even_if_the_consumer_that_moves_it_dies(int commands)
+    public async Task Scheduled_event_arrives_once_even_if_a_consumer_dies_while_publishing_it(int commands)
     {
         var topic = Numbered.Topic($"{{dying-{commands}}}");
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);

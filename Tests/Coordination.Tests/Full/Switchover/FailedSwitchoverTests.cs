@@ -43,7 +43,7 @@ public sealed class FailedSwitchoverTests
     }
 
     [Fact]
-    public async Task Second_switchover_does_not_end_the_pause_of_the_first()
+    public async Task Second_switchover_does_not_end_the_write_pause_of_the_first()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1 });
         var switchover = new PlannedSwitchover(ConfigurationOptions.Parse(own.ConnectionString), NullLogger<PlannedSwitchover>.Instance);

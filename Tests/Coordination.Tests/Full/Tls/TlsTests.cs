@@ -86,7 +86,7 @@ public sealed class TlsTests
     }
 
     [Fact]
-    public async Task Lock_nodes_vote_over_TLS()
+    public async Task Redlock_works_over_TLS()
     {
         await using var own = await OwnServers.StartAsync(RedlockNodes.Of(3) with { Tls = TestRunTls.Certificates });
         var options = new RedlockOptions { RestartedNodes = RestartedNodes.CountAtOnce };

@@ -8,7 +8,7 @@ namespace AspireRedis.Coordination.Tests.Full.Transactions;
 public sealed class FinalCommitFaultTests
 {
     [Fact]
-    public async Task Named_write_that_the_handler_retries_itself_commits_once()
+    public async Task Run_once_write_commits_once_even_if_the_handler_retries_it()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
@@ -32,7 +32,7 @@ public sealed class FinalCommitFaultTests
     }
 
     [Fact]
-    public async Task Event_stays_pending_until_its_final_commit_is_durable()
+    public async Task Event_stays_pending_until_the_commit_of_its_handler_is_durable()
     {
         await using var own = await OwnServers.StartAsync(new() { Replicas = 1, Sentinels = 0 });
         var replica = own.Redis[own.Redis.Topology.Replicas[0]];
@@ -61,7 +61,7 @@ public sealed class FinalCommitFaultTests
     }
 
     [Fact]
-    public async Task Events_of_a_key_stay_in_order_if_a_failover_loses_a_final_commit()
+    public async Task Events_stay_in_order_when_a_failover_loses_the_commit_of_a_handler()
     {
         await using var own = await OwnServers.StartAsync(new());
         var hasStarted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

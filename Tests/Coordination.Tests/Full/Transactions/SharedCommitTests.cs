@@ -78,7 +78,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Transactions_on_a_hot_record_share_its_lock_regardless_of_read_order(bool isReadFirst)
+    public async Task Transactions_on_a_contended_record_share_its_lock_regardless_of_read_order(bool isReadFirst)
     {
         const int Callers = 1000;
         using var proxy = new FaultyProxy(redis.ConnectionString);
@@ -100,7 +100,7 @@ public sealed class SharedCommitTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task First_transaction_attempt_never_returns_a_value_from_a_failed_commit()
+    public async Task Transaction_never_returns_a_value_that_it_read_from_a_failed_commit()
     {
         using var proxy = new FaultyProxy(redis.ConnectionString);
         await using var host = await StartAsync(proxy.ConnectionString);

@@ -51,7 +51,7 @@ public sealed class TransactionFaultTests(RedisFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Commit_that_fails_its_read_check_stores_no_receipt()
+    public async Task Commit_that_fails_with_a_conflict_leaves_no_keys_in_Redis()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
 

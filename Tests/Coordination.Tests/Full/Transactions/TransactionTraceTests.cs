@@ -8,7 +8,7 @@ public sealed class TransactionTraceTests(RedisFixture redis) : IClassFixture<Re
     private readonly string _name = $"t{Guid.NewGuid():N}";
 
     [Fact]
-    public async Task Span_for_the_local_wait_ends_when_the_wait_in_Redis_begins()
+    public async Task Tracing_separates_waiting_in_the_process_from_waiting_in_Redis()
     {
         await using var host = await StartAsync();
         await using var held = await host.Leases.AcquireAsync(_name);

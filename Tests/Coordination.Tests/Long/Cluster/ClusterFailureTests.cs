@@ -54,7 +54,7 @@ public sealed class ClusterFailureTests(ClusterFixture redis, ITestOutputHelper 
     public Task Planned_switchovers_can_run_back_to_back() => SwitchOverAsync(turns: 3);
 
     [Fact]
-    public async Task Switchover_does_not_wait_forever_for_old_votes_to_expire()
+    public async Task Switchover_does_not_wait_forever_for_earlier_failover_votes_to_expire()
     {
         var tag = Tags.OfAll(redis.Cluster)[1];
         await Switchover().RunAsync(tag);

@@ -15,7 +15,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     private static readonly RedisScript s_add = RedisScript.Load<TestClient>("add", repeatable: true);
 
     [Fact]
-    public Task Frozen_replica_must_acknowledge_writes_unless_Sentinels_report_it_down()
+    public Task Writes_wait_for_a_frozen_replica_until_Sentinels_report_it_down()
         => LostReplicaAsync(isFrozen: true);
 
     [Fact]
@@ -78,7 +78,7 @@ public sealed class WhoMustAcknowledgeTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Acknowledged_writes_are_on_a_replica_promoted_while_its_primary_is_alive()
+    public async Task Acknowledged_writes_survive_when_a_replica_is_promoted_beside_a_live_primary()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter(s_hasty);

@@ -9,7 +9,7 @@ public sealed class RedisFailureTests
     private static readonly RedisScript s_count = RedisScript.Load<TestClient>("count");
 
     [Fact]
-    public async Task No_append_fails_during_a_failover_with_min_replicas_to_write()
+    public async Task No_publish_fails_during_a_failover_when_Redis_requires_a_minimum_of_replicas()
     {
         await using var own = await OwnServers.StartAsync(new() { ServerSettings = ["min-replicas-to-write 1"] });
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

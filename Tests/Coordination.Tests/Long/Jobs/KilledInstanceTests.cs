@@ -11,7 +11,7 @@ public sealed class KilledInstanceTests
     /// minute, or as long as the environment variable <c>JOB_MINUTES</c> specifies.
     /// </summary>
     [Fact]
-    public async Task No_occurrence_is_missed_or_repeated_even_if_instances_die_and_clocks_differ()
+    public async Task No_job_run_is_missed_or_repeated_even_if_instances_die_and_clocks_differ()
     {
         var minutes = double.Parse(Environment.GetEnvironmentVariable("JOB_MINUTES") ?? "1", CultureInfo.InvariantCulture);
         await using var own = await OwnServers.StartAsync();

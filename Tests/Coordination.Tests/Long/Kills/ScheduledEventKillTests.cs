@@ -72,7 +72,7 @@ public sealed class ScheduledEventKillTests
 
     /// <summary>Checks that the test above would find a mistake that is common in other implementations.</summary>
     [Fact]
-    public async Task Check_detects_a_crash_between_appending_and_removing_a_scheduled_event()
+    public async Task Test_detects_duplicates_when_publishing_a_scheduled_event_is_not_atomic()
     {
         await using var servers = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(servers.ConnectionString);

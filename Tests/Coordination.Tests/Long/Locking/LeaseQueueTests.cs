@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Long.Locking;
 public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IClassFixture<RedisFixture>
 {
     [Fact]
-    public async Task Frozen_waiter_is_skipped_after_one_handoff_timeout_and_requeues_on_resuming()
+    public async Task Frozen_waiter_is_skipped_after_a_timeout_and_rejoins_the_queue_on_resuming()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var other = await TestClient.ConnectAsync(redis.ConnectionString);
@@ -29,7 +29,7 @@ public sealed class LeaseQueueTests(RedisFixture redis) : LeaseQueueTestBase, IC
     }
 
     [Fact]
-    public async Task Dead_process_with_a_lease_and_waiters_costs_one_TTL_and_one_handoff_timeout()
+    public async Task Lease_recovers_in_bounded_time_when_its_holder_and_waiters_die_together()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var puppet = PuppetProcess.Start("queue", [redis.ConnectionString, "all-dead", "10"]);

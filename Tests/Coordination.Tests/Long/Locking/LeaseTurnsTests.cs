@@ -9,7 +9,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     private static readonly LeaseOptions s_long = new() { Ttl = TimeSpan.FromMinutes(5), WaitTimeout = TimeSpan.FromMinutes(10) };
 
     [Fact]
-    public async Task Local_handoff_skips_a_cancelled_waiter()
+    public async Task Lease_passed_within_a_process_skips_a_cancelled_waiter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         for (var i = 0; i < 200; i++)
@@ -38,7 +38,7 @@ public sealed class LeaseTurnsTests(RedisFixture redis) : IClassFixture<RedisFix
     }
 
     [Fact]
-    public async Task Lease_is_free_after_one_TTL_when_a_process_dies_right_after_a_local_handoff()
+    public async Task Lease_expires_when_a_process_dies_right_after_passing_it_to_a_local_waiter()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var puppet = PuppetProcess.Start("queue", [redis.ConnectionString, "turn-dead", "3"]);

@@ -10,5 +10,5 @@ public sealed class OneAddressTests(ITestOutputHelper output) : OneAddressTestBa
     [InlineData("drop")]
     [InlineData("late")]
     [InlineData("dns")]
-    public Task Work_resumes_after_the_other_kinds_of_failover(string mode) => FailOverAsync(mode);
+    public Task Client_recovers_from_further_failover_modes_behind_a_single_address(string mode) => FailOverAsync(mode);
 }

@@ -8,7 +8,7 @@ public sealed class BlockTests(RedisFixture redis) : IClassFixture<RedisFixture>
     private const int Processes = 3;
 
     [Fact]
-    public async Task Limit_is_exceeded_by_at_most_one_block_of_permits_per_process()
+    public async Task Prefetching_permits_exceeds_the_limit_by_at_most_one_block_per_process()
     {
         var limit = new TokenBucketLimit { Policy = "block-crowd", TokenLimit = 200, TokensPerPeriod = 500, BlockSize = 10 };
         // Uses three connections.

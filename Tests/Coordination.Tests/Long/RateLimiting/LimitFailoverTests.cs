@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination.Tests.Long.RateLimiting;
 public sealed class LimitFailoverTests(SentinelFixture redis, ITestOutputHelper output) : IClassFixture<SentinelFixture>
 {
     [Fact]
-    public async Task Limiter_survives_a_failover_and_loses_count_of_only_unreplicated_permits()
+    public async Task Rate_limiter_survives_a_failover_and_forgets_only_unreplicated_usage()
     {
         const int Limit = 3000;
         var limit = new FixedWindowLimit

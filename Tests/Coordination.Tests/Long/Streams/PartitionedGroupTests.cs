@@ -10,7 +10,7 @@ public sealed class PartitionedGroupTests
     private const int Digits = 10;
 
     [Fact]
-    public async Task Events_of_a_key_stay_in_order_while_instances_join_leave_crash_and_freeze()
+    public async Task Events_stay_in_order_while_instances_join_leave_crash_and_freeze()
     {
         await using var own = await OwnServers.StartAsync();
         await using var client = await TestClient.ConnectAsync(own.ConnectionString);

@@ -50,7 +50,13 @@ internal sealed class Instance(TestClient client, IHost host, LogLines log) : IA
         => log.Lines.Any(line => line.Level == level && line.Text.Contains(text, StringComparison.Ordinal));
 
     /// <summary>Makes the instance read the clock of the jobs now, instead of after its current sleep.</summary>
-    public void Wake() => host.Services.GetRequiredService<DeploymentRoot>().JobService.Schedulers.Values.ToList().ForEach(scheduler => scheduler.Wake());
+    public void Wake()
+    {
+        foreach (var scheduler in host.Services.GetRequiredService<DeploymentRoot>().JobService.Schedulers.Values)
+        {
+            scheduler.Wake();
+        }
+    }
 
     /// <summary>Closes the connection permanently, so that the instance cannot renew or release its leases.</summary>
     public ValueTask CrashAsync()

@@ -7,7 +7,8 @@ namespace AspireRedis.Shop.Tests.Full.Access;
 public sealed class FloodTests(ShopFixture fixture) : FloodTestBase(fixture), IClassFixture<ShopFixture>
 {
     [Fact]
-    public Task Hostile_connections_do_not_stop_the_orders_of_others() => AssertServedAsync(attackers: 60, connections: 40, orders: 5);
+    public Task Connection_flood_does_not_block_the_orders_of_other_clients()
+        => AssertServedAsync(attackers: 60, connections: 40, orders: 5);
 
     [Fact]
     public async Task One_IP_address_cannot_exhaust_the_connection_limit()
@@ -26,7 +27,7 @@ public sealed class FloodTests(ShopFixture fixture) : FloodTestBase(fixture), IC
     }
 
     [Fact]
-    public async Task Each_visitor_has_a_separate_quota_of_proxied_live_streams()
+    public async Task Each_visitor_has_a_separate_limit_on_live_update_connections()
     {
         // Each address may use a tenth of these streams, which is one stream.
         await using var inventory = await _shop.StartAnotherAsync(

@@ -150,7 +150,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Backups_are_pruned_need_a_separate_disk_and_support_point_in_time_restore()
+    public async Task Backups_support_pruning_and_point_in_time_restore_and_need_their_own_disk()
     {
         await _shop.StartAsync();
 
@@ -216,7 +216,7 @@ public sealed class OneMachineTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Each_single_machine_alert_fires_when_its_fault_occurs()
+    public async Task Each_alert_of_the_single_machine_deployment_fires_when_its_fault_occurs()
     {
         var port = PortAllocator.Next();
         await _shop.StartAsync($"COMPOSE_PROFILES=alerts\nPROMETHEUS_PORT={port}\nREDIS_MAXMEMORY=100mb");

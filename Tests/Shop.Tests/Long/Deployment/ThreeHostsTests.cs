@@ -137,7 +137,7 @@ public sealed class ThreeHostsTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     [ComposeFact]
-    public async Task Rotation_invalidates_the_old_passwords()
+    public async Task Password_rotation_invalidates_the_old_passwords()
     {
         await _shop.StartHostsAsync();
         var old = await _shop.RunAsync("cat secrets/redis/default");

@@ -19,7 +19,7 @@ public sealed class ManagedServiceTests : ManagedServiceTestBase
     [InlineData("noeviction", "")]
     [InlineData("amr-noeviction", "")]
     [InlineData("amr-enterprise", "eviction")]
-    public async Task Doctor_reports_only_what_the_user_can_change(string profile, string findings)
+    public async Task Doctor_tool_reports_only_problems_that_the_user_can_fix(string profile, string findings)
     {
         await using var redis = await ManagedRedis.StartAsync(profile);
 

@@ -12,7 +12,7 @@ namespace AspireRedis.Topology.Tests.Full.Doctor;
 public sealed class OtherDeploymentTests
 {
     [Fact]
-    public async Task Doctor_reports_cluster_problems()
+    public async Task Doctor_tool_reports_cluster_problems()
     {
         using var directory = new TemporaryDirectory();
         await using var cluster = await LocalCluster.StartAsync(
@@ -34,7 +34,7 @@ public sealed class OtherDeploymentTests
     }
 
     [Fact]
-    public async Task Doctor_reports_a_full_disk_on_a_single_server()
+    public async Task Doctor_tool_reports_a_full_disk_on_a_single_server()
     {
         DiskLimit.PrepareForChildren();
         await using var own = await OwnServers.StartAsync();
@@ -49,7 +49,7 @@ public sealed class OtherDeploymentTests
     }
 
     [Fact]
-    public async Task Doctor_reports_checks_that_the_user_lacks_permission_to_run()
+    public async Task Doctor_tool_reports_checks_that_the_user_lacks_permission_to_run()
     {
         await using var own = await OwnServers.StartAsync();
         await own.Server.ExecuteAsync(default, "ACL", "SETUSER", "poor", "on", ">secret", "+info", "+ping", "+time");
@@ -62,7 +62,7 @@ public sealed class OtherDeploymentTests
     }
 
     [Fact]
-    public async Task Doctor_reads_the_connection_string_from_any_supported_source()
+    public async Task Doctor_tool_reads_the_connection_string_from_any_supported_source()
     {
         using var directory = new TemporaryDirectory();
         var (file, run) = (Path.Combine(directory.Path, "connection"), Path.Combine(directory.Path, "endpoints.env"));
@@ -91,7 +91,7 @@ public sealed class OtherDeploymentTests
     [InlineData(ExitCode.InvalidArguments, "localhost:1", "--password=hidden")]
     [InlineData(ExitCode.InvalidArguments, "localhost:1,password=hidden", "--file", "/nowhere")]
     [InlineData(ExitCode.Failed, "127.0.0.1:1,password=hidden")]
-    public async Task Doctor_error_sets_an_exit_code_and_does_not_print_the_password(
+    public async Task Doctor_tool_error_sets_an_exit_code_and_does_not_print_the_password(
         int expected, params string[] arguments)
     {
         var (exitCode, output, errors) = await Examination.RunAsync(arguments);
@@ -102,7 +102,7 @@ public sealed class OtherDeploymentTests
     }
 
     [Fact]
-    public async Task Rules_option_lists_every_rule_with_its_fix()
+    public async Task Doctor_tool_can_list_all_its_checks_with_their_fixes()
     {
         var (exitCode, output, _) = await Examination.RunAsync("--rules");
 

@@ -46,7 +46,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     public static TheoryData<string> Elsewhere => [.. s_elsewhere.Keys];
 
     [Fact]
-    public async Task Doctor_finds_no_problem_in_the_default_deployment()
+    public async Task Doctor_tool_finds_no_problem_in_the_default_deployment()
     {
         var (exitCode, output, _) = await Examination.RunAsync([fixture.ConnectionString]);
 
@@ -71,7 +71,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [InlineData("keep-alive", "tcp-keepalive", "0")]
     // Makes the server also listen on an address that this machine does not have. Other machines can therefore not connect to the server.
     [InlineData("no-password", "bind", "127.0.0.1 -198.51.100.1")]
-    public async Task Doctor_reports_a_wrong_server_setting(string id, string setting, string value)
+    public async Task Doctor_tool_reports_a_wrong_server_setting(string id, string setting, string value)
     {
         var before = (string)((object?[])(await Redis[Redis.Topology.Primary].ExecuteAsync(default, "CONFIG", "GET", setting))!)[1]!;
         await SetAsync(setting, value);
@@ -88,7 +88,8 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     [Theory]
     [InlineData("quorum", "quorum", "1", "2")]
     [InlineData("down-after", "down-after-milliseconds", "1500", "2000")]
-    public async Task Doctor_reports_a_wrong_Sentinel_setting(string id, string setting, string value, string before)
+    public async Task Doctor_tool_reports_a_wrong_Sentinel_setting(
+        string id, string setting, string value, string before)
     {
         var sentinel = Redis[Redis.Topology.Sentinels[1]];
         await sentinel.ExecuteAsync(default, "SENTINEL", "SET", Service, setting, value);
@@ -104,7 +105,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
     [Theory]
     [MemberData(nameof(Elsewhere))]
-    public async Task Doctor_reports_problems_other_than_settings(string id)
+    public async Task Doctor_tool_reports_runtime_problems_as_well_as_wrong_settings(string id)
     {
         var deployment = await Examination.ReadAsync(fixture.ConnectionString);
 
@@ -113,7 +114,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
 
 
     [Fact]
-    public async Task Doctor_reports_a_service_user_with_too_many_or_too_few_permissions()
+    public async Task Doctor_tool_reports_a_service_user_with_too_many_or_too_few_permissions()
     {
         var primary = Redis[Redis.Topology.Primary];
         await using (await ConnectAsync("Orders"))
@@ -138,11 +139,11 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     }
 
     [Fact]
-    public async Task Doctor_discovers_all_servers_from_any_one_of_them_without_Sentinels()
+    public async Task Doctor_tool_discovers_all_servers_from_any_one_of_them_without_Sentinels()
         => Assert.Equal(["no-sentinels"], await Examination.OfAsync(Redis.Topology.ConnectionStringOf(Redis.Topology.Replicas[0])));
 
     [Fact]
-    public async Task Doctor_changes_nothing_in_the_deployment()
+    public async Task Doctor_tool_changes_nothing_in_the_deployment()
     {
         var primary = Redis[Redis.Topology.Primary];
         await primary.ExecuteAsync(default, "CONFIG", "SET", "timeout", "1000");
@@ -175,7 +176,7 @@ public sealed class SentinelDeploymentTests(SentinelFixture fixture) : IClassFix
     }
 
     [Fact]
-    public async Task Doctor_reports_unreachable_nodes()
+    public async Task Doctor_tool_reports_unreachable_nodes()
     {
         var (one, other) = (Redis[Redis.Topology.Sentinels[0]], Redis[Redis.Topology.Sentinels[1]]);
         one.Kill();

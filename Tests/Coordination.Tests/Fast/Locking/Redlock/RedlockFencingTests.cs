@@ -54,7 +54,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     }
 
     [Fact]
-    public async Task Node_that_rejects_a_low_token_keeps_its_last_token_for_another_day()
+    public async Task Redlock_node_retains_its_highest_fencing_token_after_rejecting_a_lower_one()
     {
         await using var client = await TestClient.ConnectAsync(redis.Redis.Topology.LockNodeConnectionStrings[0]);
         await client.Database.StringSetAsync("{refused}:fence", "9 8", TimeSpan.FromMinutes(1));

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination.Tests.Fast.Locking.Redlock;
 public sealed class RedlockTelemetryTests(RedlockFixture redis) : IClassFixture<RedlockFixture>
 {
     [Fact]
-    public async Task Redlock_span_records_the_votes_and_metrics_record_the_lease_kind()
+    public async Task Redlock_telemetry_records_how_the_nodes_voted()
     {
         using var root = new Activity("test").Start();
         using var telemetry = new Telemetry();

@@ -8,7 +8,7 @@ public sealed class RedlockFencingTests(RedlockFixture redis) : IClassFixture<Re
     private static readonly LeaseOptions s_once = new() { WaitTimeout = TimeSpan.Zero };
 
     [Fact]
-    public async Task Renewal_restores_the_lease_on_emptied_nodes_despite_a_failed_rival_attempt()
+    public async Task Renewal_restores_the_lease_on_wiped_nodes_after_a_rival_failed_to_acquire_it()
     {
         await using var one = await RedlockClient.ConnectAsync(redis.Redis);
         await using var other = await RedlockClient.ConnectAsync(redis.Redis);

@@ -22,7 +22,7 @@ public sealed class RedlockRestartTests : RedlockRestartTestBase
     }
 
     [Fact]
-    public async Task Node_votes_again_after_a_script_flush_once_its_uptime_is_checked()
+    public async Task Redlock_node_is_usable_again_after_its_script_cache_is_flushed()
     {
         await using var nodes = await RedlockNodes.StartAsync(3);
         await using var client = await nodes.ConnectAsync();

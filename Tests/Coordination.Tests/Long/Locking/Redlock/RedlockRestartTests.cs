@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination.Tests.Long.Locking.Redlock;
 public sealed class RedlockRestartTests : RedlockRestartTestBase
 {
     [Fact]
-    public async Task Restarted_node_allows_a_second_holder_if_it_may_vote_immediately()
+    public async Task Restarted_Redlock_node_can_grant_a_lease_twice_if_it_has_no_startup_delay()
     {
         // Shows what would happen if restarted nodes could vote immediately. In the tests below, restarted nodes must wait before they
         // vote.
