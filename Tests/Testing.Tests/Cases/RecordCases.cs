@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
+using System.Text.Json;
 using System.Text.Json.Serialization;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.DependencyInjection;
@@ -120,6 +121,8 @@ public abstract class RecordCases : TestHosts
         await AssertRejectedAsync<ISet<string>>(new HashSet<string>(StringComparer.OrdinalIgnoreCase), "comparer");
         await AssertRejectedAsync(new SortedSet<string>(StringComparer.Ordinal), "comparer");
         await AssertRejectedAsync(ImmutableDictionary.Create<string, int>(StringComparer.OrdinalIgnoreCase), "comparer");
+        await AssertRejectedAsync<IReadOnlyDictionary<string, int>>(
+            new Dictionary<string, int>(StringComparer.OrdinalIgnoreCase).AsReadOnly(), "comparer");
         await AssertRejectedAsync<List<string>>(new TagList(), nameof(TagList));
         await AssertRejectedAsync("ab😀"[..3], "surrogate");
         await AssertRejectedAsync(new Dictionary<string, int> { ["😀"[1..]] = 1 }, "surrogate");
@@ -138,6 +141,29 @@ public abstract class RecordCases : TestHosts
             Assert.Contains(reason, asRecord.Message, StringComparison.Ordinal);
             Assert.Contains(reason, asEvent.Message, StringComparison.Ordinal);
         }
+    }
+
+    [Fact]
+    public async Task Later_value_that_its_constructor_would_reject_is_not_stored()
+    {
+        await StartAsync();
+        var valid = new Stock(1);
+        await Store.WriteAsync(tx => tx.Set("a", valid));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("a", valid with { Count = -1 })));
+
+        Assert.Equal(valid, await Store.GetAsync<Stock>("a"));
+    }
+
+    [Fact]
+    public async Task Dictionary_keys_keep_their_case_despite_a_naming_policy()
+    {
+        var store = await StoreAsync(redis => redis
+            .Configure(options => options.SerializerOptions.DictionaryKeyPolicy = JsonNamingPolicy.CamelCase));
+
+        await store.WriteAsync(tx => tx.Set("a", new Scores(new() { ["Ann"] = 1 })));
+
+        Assert.Equal(["Ann"], (await store.GetAsync<Scores>("a"))!.ByName.Keys);
     }
 
     [Fact]
@@ -342,6 +368,13 @@ public abstract class RecordCases : TestHosts
     public sealed record Basket<T>(List<T> Items);
 
     public sealed record Box<T>(T Value);
+
+    public sealed record Scores(Dictionary<string, int> ByName);
+
+    public sealed record Stock(int Count)
+    {
+        public int Count { get; init; } = Count >= 0 ? Count : throw new ArgumentOutOfRangeException(nameof(Count));
+    }
 
     public sealed record Ordinary(
         IReadOnlyList<string> Texts,

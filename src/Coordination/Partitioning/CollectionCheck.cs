@@ -17,6 +17,12 @@ internal sealed class CollectionCheck(JsonTypeInfo declared)
     public void Check(object collection)
     {
         var type = collection.GetType();
+        if (Reflected.WrappedCollectionOf(type)?.GetValue(collection) is { } wrapped)
+        {
+            Check(wrapped);
+            return;
+        }
+
         if (!_accepted.TryGetValue(type, out var property))
         {
             ThrowIfDerived(type);

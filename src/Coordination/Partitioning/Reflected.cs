@@ -45,6 +45,17 @@ internal static class Reflected
     public static PropertyInfo? ComparerPropertyOf(Type collection)
         => Array.Find(collection.GetProperties(), property => property.Name is "Comparer" or "KeyComparer");
 
+    /// <summary>Returns the property that has the source of <c>AsReadOnly</c>; null for other collections.</summary>
+    public static PropertyInfo? WrappedCollectionOf(Type collection)
+    {
+        if (collection.Namespace != "System.Collections.ObjectModel")
+        {
+            return null;
+        }
+
+        return collection.GetProperty("Dictionary", Declared) ?? collection.GetProperty("Set", Declared);
+    }
+
     /// <summary>
     /// Returns whether a member of a derived class uses <c>new</c> to hide a public field or an automatic property.
     /// </summary>

@@ -11,7 +11,6 @@ internal sealed class Schema
 {
     private readonly HashSet<Type> _checked = [];
     private readonly StringBuilder _description = new();
-    private volatile bool _hasRestored;
 
     /// <param name="type">The type of a record or an event.</param>
     /// <param name="options">The result of <see cref="StoredJson.From"/>.</param>
@@ -35,17 +34,14 @@ internal sealed class Schema
     public object Deserialize(ReadOnlyMemory<byte> json)
         => JsonSerializer.Deserialize(json.Span, Json) ?? throw new JsonException("The value is null.");
 
-    /// <summary>Reads the first value back before it is stored.</summary>
+    /// <summary>Serializes a value that is about to be stored, and reads it back.</summary>
     /// <remarks>
-    /// Only this reveals a custom converter that cannot read, or a constructor or setter that changes its value.
+    /// Only reading reveals a custom converter that cannot read, or a constructor or setter that changes or rejects a
+    /// value.
     /// </remarks>
-    public void CheckFirstValue(object value)
+    /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
+    public byte[] SerializeChecked(object value)
     {
-        if (_hasRestored)
-        {
-            return;
-        }
-
         var json = Serialize(value);
         byte[] copy;
         try
@@ -57,12 +53,17 @@ internal sealed class Schema
             throw Refusal(Json.Type.Name, e.Message);
         }
 
+        if (json.AsSpan().SequenceEqual(copy))
+        {
+            return json;
+        }
+
         if (JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
         {
             throw Refusal(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
         }
 
-        _hasRestored = true;
+        return json;
     }
 
     private InvalidOperationException Refusal(string path, string reason)
@@ -193,8 +194,9 @@ internal sealed class Schema
             {
                 throw Refusal(
                     $"{path}.{name}",
-                    "Give it a public setter or a constructor parameter. Add [JsonInclude] to a private "
-                    + "setter or field, or [JsonIgnore] if it need not be stored.");
+                    "Give it a public setter, or a parameter in the only constructor or the one with [JsonConstructor]. "
+                    + "A backing field needs the name of its property. Add [JsonInclude] to a private setter or field, "
+                    + "or [JsonIgnore] if it need not be stored.");
             }
 
             var members = stored[name].Select(property => property.AttributeProvider as MemberInfo);

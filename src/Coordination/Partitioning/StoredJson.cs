@@ -14,6 +14,8 @@ internal static class StoredJson
         {
             TypeInfoResolver = options.TypeInfoResolver!.WithAddedModifier(ApplyRules),
             DefaultIgnoreCondition = JsonIgnoreCondition.Never,
+            // The keys of a dictionary are data, and reading would not undo the policy.
+            DictionaryKeyPolicy = null,
             RespectRequiredConstructorParameters = true,
         };
         strict.Converters.Add(new ValidStringConverter());

@@ -120,11 +120,7 @@ internal sealed class RecordType
     }
 
     /// <exception cref="InvalidOperationException">JSON cannot restore the value.</exception>
-    public byte[] Serialize(object value)
-    {
-        Schema.CheckFirstValue(value);
-        return Schema.Serialize(value);
-    }
+    public byte[] Serialize(object value) => Schema.SerializeChecked(value);
 
     /// <summary>Returns the id in a key; null if the key does not belong to a record of this type.</summary>
     public string? IdIn(string key)

@@ -84,7 +84,7 @@ internal sealed class EventType
         IReadOnlyDictionary<string, string>? headers,
         Activity? span)
     {
-        _schema.CheckFirstValue(value);
+        _ = _schema.SerializeChecked(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         AddFairnessKey(fields, value);
