@@ -112,6 +112,12 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         {
             HeldUntil = open.RetryAt;
         }
+
+        if (scope != RetryScope.Event)
+        {
+            // The hold covers this entry too, so that resuming ends both waits.
+            open.RetryAt = state.Now;
+        }
     }
 
     public void Add(StoredEntry entry)

@@ -143,7 +143,8 @@ public abstract class FairnessCases : TestHosts
         Assert.Equal(1, CountOf("ann"));
 
         await Groups.ResumeKeyAsync(Stream, "bank", "ann");
-        await HasStatusAsync(lag: 1, pending: 0);
+        await HasStatusAsync(lag: 0, pending: 0);
+        Assert.Equal(21, CountOf("ann"));
     }
 
     [Fact]
@@ -163,6 +164,25 @@ public abstract class FairnessCases : TestHosts
 
         await Groups.ResumeAsync(Stream, "bank");
         await SoonAsync(() => Assert.Equal(5, CountOf("bob")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Resuming_a_group_also_retries_the_event_that_held_it_back(bool isFair)
+    {
+        OnEvent = (_, _, _) => Deliveries.Count == 1 ? throw new RetryLaterException(s_long, RetryScope.Group) : Task.CompletedTask;
+        await (isFair ? StartFairAsync() : StartHandlerAsync());
+        await PublishAsync("ann", 1);
+        await SoonAsync(() => Assert.NotEmpty(Deliveries));
+
+        // The first call may come before the hold is stored.
+        await SoonAsync(async () =>
+        {
+            await Groups.ResumeAsync(Stream, "bank");
+            await SettleAsync();
+            Assert.Equal(2, CountOf("ann"));
+        });
     }
 
     [Theory]
@@ -339,6 +359,9 @@ public abstract class FairnessCases : TestHosts
 
     /// <summary>Lets a few seconds pass at most, after which the assertions must hold.</summary>
     protected abstract Task SoonAsync(Func<Task> assertions);
+
+    /// <summary>Lets the handlers run that may start now, if the test controls them.</summary>
+    protected virtual Task SettleAsync() => Task.CompletedTask;
 
     /// <summary>Waits until the consumers have received all events, and had the chance to start them.</summary>
     protected abstract Task WaitUntilReadAsync();

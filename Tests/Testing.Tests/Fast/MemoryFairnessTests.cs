@@ -39,6 +39,8 @@ public sealed class MemoryFairnessTests : FairnessCases
 
     protected override void Connect(HostApplicationBuilder builder) => builder.Services.UseInMemoryRedis(_redis);
 
+    protected override Task SettleAsync() => _redis.WaitUntilIdleAsync();
+
     protected override Task WaitUntilReadAsync() => _redis.AdvanceAsync(TimeSpan.FromSeconds(10));
 
     protected override async Task SoonAsync(Func<Task> assertions)

@@ -131,8 +131,8 @@ internal sealed class ConsumerSupervisor(GroupContext group, Func<GroupContext, 
     private async Task<long?> ReadEpochAsync(CancellationToken cancellationToken)
     {
         await group.Primary.WaitUntilActiveAsync(cancellationToken).ConfigureAwait(false);
-        var hold = await ReadAsync(database => database.KeyTimeToLiveAsync(_holdKey, Flags)).ConfigureAwait(false);
-        group.Hold.Set(hold);
+        await group.Hold.RefreshAsync(() => ReadAsync(database => database.KeyTimeToLiveAsync(_holdKey, Flags)))
+            .ConfigureAwait(false);
 
         var mayYield = !group.IsFair && group.Fence is null;
         if (mayYield && await ReadAsync(database => database.KeyExistsAsync(_fairKey, Flags)).ConfigureAwait(false))

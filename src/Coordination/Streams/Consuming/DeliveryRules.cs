@@ -116,6 +116,12 @@ internal readonly record struct DeliveryDecision(
     /// <summary>Returns the delay. Unless the handler has chosen it, it is randomly shortened by up to half.</summary>
     public TimeSpan DelayWithJitter()
     {
+        if (Scope == RetryScope.Group)
+        {
+            // The hold of the group delays this event too, so that resuming the group ends both waits.
+            return TimeSpan.Zero;
+        }
+
         if (Outcome == EntryOutcome.Deferred)
         {
             return Delay;

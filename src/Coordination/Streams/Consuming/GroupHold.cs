@@ -11,11 +11,16 @@ internal sealed class GroupHold(TimeProvider clock)
 
     private volatile Hold? _current;
 
+    // The calls of BeginAsync that have started, and those that have ended.
+    private int _begun;
+    private int _stored;
+
     public bool IsActive => RemainingOf(_current) > TimeSpan.Zero;
 
     /// <summary>Holds back this partition at once, and then all partitions in all instances.</summary>
     public async Task BeginAsync(GroupContext group, TimeSpan duration)
     {
+        Interlocked.Increment(ref _begun);
         if (duration > RemainingOf(_current))
         {
             Set(duration);
@@ -30,6 +35,10 @@ internal sealed class GroupHold(TimeProvider clock)
         {
             group.Report(Work, e);
         }
+        finally
+        {
+            Interlocked.Increment(ref _stored);
+        }
 
         Task StoreAsync(StreamPart part)
         {
@@ -40,11 +49,18 @@ internal sealed class GroupHold(TimeProvider clock)
         }
     }
 
-    /// <summary>Replaces the hold. Null ends it.</summary>
-    public void Set(TimeSpan? duration)
+    /// <summary>Replaces the hold with the one in Redis.</summary>
+    /// <param name="readAsync">Returns the remaining time of the hold in Redis; null if there is none.</param>
+    public async Task RefreshAsync(Func<Task<TimeSpan?>> readAsync)
     {
-        var next = duration is null ? null : new Hold(clock.GetTimestamp(), duration.Value);
-        Interlocked.Exchange(ref _current, next)?.Replaced.SetResult();
+        var storedBefore = Volatile.Read(ref _stored);
+        var remaining = await readAsync().ConfigureAwait(false);
+
+        // A read that has overtaken a new hold must not end it.
+        if (remaining is not null || Volatile.Read(ref _begun) == storedBefore)
+        {
+            Set(remaining);
+        }
     }
 
     public async ValueTask WaitAsync(CancellationToken cancellationToken)
@@ -61,6 +77,12 @@ internal sealed class GroupHold(TimeProvider clock)
             await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }
+    }
+
+    private void Set(TimeSpan? duration)
+    {
+        var next = duration is null ? null : new Hold(clock.GetTimestamp(), duration.Value);
+        Interlocked.Exchange(ref _current, next)?.Replaced.SetResult();
     }
 
     private TimeSpan RemainingOf(Hold? hold)

@@ -64,7 +64,8 @@ local function record_result(kind, text, delay, record)
   if kind == 'done' or pending[2] ~= consumer or not redis.call('ZSCORE', running, text) then return end
   if kind == 'move' then return move(ticket, record, pending[4]) end
   take_back(ticket, record)
-  redis.call('ZADD', delayed, now + delay, ticket.text)
+  -- A hold covers its own entry too, so that resuming the key ends both waits.
+  redis.call('ZADD', delayed, kind == 'hold' and now or now + delay, ticket.text)
 end
 
 -- Requeues the entries of crashed instances, and those that this consumer never received.
