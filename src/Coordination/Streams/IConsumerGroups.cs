@@ -52,7 +52,8 @@ public interface IConsumerGroups
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default);
 
-    /// <summary>Resumes a paused group. Events that were waiting for a retry are delivered at once.</summary>
+    /// <summary>Resumes a paused group, and ends the wait that a handler has asked for the whole group.</summary>
+    /// <remarks>After a pause, events that were waiting for a retry are delivered at once, unless they have a fairness key.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
