@@ -7,22 +7,35 @@ namespace AspireRedis.Testing;
 /// <param name="state">The data.</param>
 /// <param name="kind">The kind.</param>
 /// <param name="owner">The service that the host disposes; null for this provider itself.</param>
-internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, object? owner = null) : ILeaseProvider, IDisposable
+internal sealed class MemoryLeaseProvider(MemoryState state, LeaseKind kind, object? owner = null)
+    : ILeaseProvider, IDisposable
 {
     public void Dispose() => state.Change(() => state.Leases.Abandon(this));
 
-    public async Task<ILease?> TryAcquireAsync(string resource, LeaseOptions? options = null, CancellationToken cancellationToken = default)
+    public async Task<ILease?> TryAcquireAsync(
+        string resource,
+        LeaseOptions? options = null,
+        CancellationToken cancellationToken = default)
     {
         options ??= LeaseOptions.Default;
         options.Validate();
         LeaseKeys.Validate(resource, options);
         if (kind != LeaseKind.Plain && options.Durability != Durability.Memory)
         {
-            throw new ArgumentException("LeaseOptions.Durability must be Memory for shared leases and semaphores.", nameof(options));
+            throw new ArgumentException(
+                "LeaseOptions.Durability must be Memory for shared leases and semaphores.",
+                nameof(options));
         }
+
         cancellationToken.ThrowIfCancellationRequested();
+
         // The caller is in the queue before this method returns its task, so a test controls the order of the waiters.
-        var request = state.Change(() => state.Leases.Add(new MemoryLease(state, owner ?? this, resource, kind, options with { })));
+        var request = state.Change(() =>
+        {
+            var lease = new MemoryLease(state, owner ?? this, resource, kind, options with { });
+            return state.Leases.Add(lease);
+        });
+
         try
         {
             return await request.Result.WaitAsync(cancellationToken).ConfigureAwait(false);

@@ -16,7 +16,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
     /// <summary>Gets or sets the consumer that has read the entry; null while any consumer may read it.</summary>
     public MemoryConsumer? Reader { get; set; }
 
-    /// <summary>Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.</summary>
+    /// <summary>
+    /// Gets or sets a number that orders the reads of a group; 0 if no consumer has ever read the entry.
+    /// </summary>
     public long ReadNumber { get; set; }
 
     /// <summary>Gets or sets the ordering key, which the reader determines.</summary>
@@ -28,7 +30,9 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public bool WasHandled { get; set; }
 
-    /// <summary>Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.</summary>
+    /// <summary>
+    /// Gets or sets a value indicating whether an earlier delivery may have left marks; see <c>Delivery.IsRepeated</c>.
+    /// </summary>
     public bool IsRepeated { get; set; } = entry.OnlyFor is not null;
 
     /// <summary>Gets or sets the marks that the acknowledgement lets expire; null if the event has none.</summary>
@@ -38,14 +42,18 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 
     public EntryAttempts Attempts { get; set; } = EntryAttempts.First;
 
-    /// <summary>Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.</summary>
+    /// <summary>
+    /// Gets or sets the number of attempts that failed because of <see cref="InMemoryRedis.FailAfterEachWrite"/>.
+    /// </summary>
     public int ProvokedFaults { get; set; }
 
     public GiveUpReason? GivenUp => Attempts.GivenUp;
 
     public long Deliveries => GivenUp?.Deliveries ?? Attempts.Counted + (WasHandled ? 1 : 0);
 
-    /// <summary>Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.</summary>
+    /// <summary>
+    /// Takes the entry from its reader. Until it is read again, later entries with the same key overtake it.
+    /// </summary>
     public void Release(DateTimeOffset readableAt)
     {
         Reader = null;
@@ -54,7 +62,10 @@ internal sealed class OpenEntry(StoredEntry entry, long epoch)
 }
 
 /// <summary>Decides which consumer gets which entry. Use it only under the lock of <see cref="MemoryState"/>.</summary>
-/// <remarks>As in production, order and the limits on reading apply only to the entries that one consumer has from one partition.</remarks>
+/// <remarks>
+/// As in production, order and the limits on reading apply only to the entries that one consumer has from one
+/// partition.
+/// </remarks>
 internal sealed class StoredGroup(MemoryState state, StoredStream stream, string name)
 {
     private long _reads;
@@ -75,7 +86,9 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
 
     public List<MemoryConsumer> Consumers { get; } = [];
 
-    /// <summary>Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.</summary>
+    /// <summary>
+    /// Gets the event types of stopped consumers, and the times until which the other consumers must not skip them.
+    /// </summary>
     public Dictionary<string, DateTimeOffset> FormerTypes { get; } = [];
 
     public bool HasReader => Consumers.Exists(consumer => consumer.IsReading);
@@ -88,15 +101,18 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
     {
         get
         {
-            var ofHandlers = Consumers.SelectMany(consumer => consumer.Running).SelectMany(work => work.Deadlines);
+            var handlerDeadlines = Consumers
+                .SelectMany(consumer => consumer.Running)
+                .SelectMany(work => work.Deadlines);
             if (!HasReader || IsPaused)
             {
-                return ofHandlers;
+                return handlerDeadlines;
             }
 
-            var waits = Open.SelectMany(
-                open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.FairnessKey) });
-            return ofHandlers.Concat(waits.Where(at => at > state.Now));
+            var waits = Open
+                .SelectMany(open => new[] { open.RetryAt, HeldUntil, Keys.HeldUntil(open.FairnessKey) })
+                .Where(deadline => deadline > state.Now);
+            return handlerDeadlines.Concat(waits);
         }
     }
 
@@ -120,25 +136,56 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
+    /// <summary>Ends a hold. If the group was paused, also makes all its retries due.</summary>
+    public void Resume()
+    {
+        HeldUntil = default;
+        if (!IsPaused)
+        {
+            return;
+        }
+
+        IsPaused = false;
+        foreach (var open in Open.Where(open => open.IsPending))
+        {
+            open.RetryAt = default;
+        }
+    }
+
     public void Add(StoredEntry entry)
     {
-        if ((entry.OnlyFor ?? name) == name)
+        if (entry.OnlyFor is null || entry.OnlyFor == name)
         {
-            Open.Add(new(entry, Epoch));
+            Open.Add(new OpenEntry(entry, Epoch));
         }
     }
 
     public void StartAt(StartPosition from)
     {
         Open.Clear();
-        stream.Entries.FindAll(entry => from != StartPosition.End
-            && StreamEntryId.Parse(entry.Id).CompareTo(StreamEntryId.Parse(from.AfterId)) > 0).ForEach(Add);
+        if (from == StartPosition.End)
+        {
+            return;
+        }
+
+        var after = StreamEntryId.Parse(from.AfterId);
+        foreach (var entry in stream.Entries)
+        {
+            if (StreamEntryId.Parse(entry.Id).CompareTo(after) > 0)
+            {
+                Add(entry);
+            }
+        }
     }
 
-    /// <summary>Returns true if an instance of the group has a handler for an event type, or recently had one.</summary>
+    /// <summary>
+    /// Returns true if an instance of the group has a handler for an event type, or recently had one.
+    /// </summary>
     public bool Handles(StoredEntry entry)
-        => Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
+    {
+        return Consumers.Exists(consumer => consumer.RouteOf(entry) is not null)
             || FormerTypes.GetValueOrDefault(entry.EventName) > state.Now;
+    }
 
     public void StartDueWork()
     {
@@ -154,20 +201,30 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
 
         Read();
-        var backlogs = Open.Where(open => open.Reader is { IsReading: true }).OrderBy(open => open.ReadNumber)
-            .GroupBy(open => (open.Reader!, open.Entry.Key));
-        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an order fails.
+        var backlogs = Open
+            .Where(open => open.Reader is { IsReading: true })
+            .OrderBy(open => open.ReadNumber)
+            .GroupBy(open => (Reader: open.Reader!, open.Entry.Key));
+
+        // Production has no order between backlogs. The newest goes first, so that a program that relies on such an
+        // order fails.
         foreach (var backlog in backlogs.Reverse())
         {
-            Start(backlog.Key.Item1, backlog);
+            Start(backlog.Key.Reader, backlog);
         }
     }
 
     private void Start(MemoryConsumer reader, IEnumerable<OpenEntry> backlog)
     {
         HashSet<string> keysInUse = [];
-        foreach (var open in backlog.TakeWhile(_ => reader.HasRoom(Consumers.Sum(consumer => consumer.Running.Count))))
+        foreach (var open in backlog)
         {
+            var running = Consumers.Sum(consumer => consumer.Running.Count);
+            if (!reader.HasRoom(running))
+            {
+                return;
+            }
+
             var hasTurn = reader.OrderingKeyOf(open) is not { } key || keysInUse.Add(key);
             if (!hasTurn || open.IsRunning || open.RetryAt > state.Now)
             {
@@ -185,11 +242,17 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         }
     }
 
-    /// <summary>Returns the entries for a batch handler. As in production, those with the same key follow each other.</summary>
+    /// <summary>
+    /// Returns the entries for a batch handler. As in production, those with the same key follow each other.
+    /// </summary>
     private static List<OpenEntry> NextBatch(MemoryConsumer reader, EventRoute route, IEnumerable<OpenEntry> backlog)
-        => [.. backlog.GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
+    {
+        return backlog
+            .GroupBy(open => (object?)reader.OrderingKeyOf(open) ?? open)
             .SelectMany(sameKey => sameKey.TakeWhile(open => reader.BatchRouteOf(open) == route))
-            .Take(reader.Options.MaxBatchedEvents)];
+            .Take(reader.Options.MaxBatchedEvents)
+            .ToList();
+    }
 
     /// <summary>Gives each unread entry to the next consumer that has room for it.</summary>
     private void Read()
@@ -203,18 +266,32 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         var readers = Consumers.FindAll(consumer => consumer.IsReading);
         foreach (var open in Open.Where(open => open.Reader is null && open.RetryAt <= state.Now))
         {
-            // A partition changes its reader only when that reader has no entries left.
-            var holder = backlogs.Find(
-                backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned)?.Reader;
-            var candidates = holder is null ? readers.Select(
-                (_, i) => readers[(int)((_reads + i) % readers.Count)]) : [holder];
-            if (candidates.FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom) is { } next)
+            var next = CandidatesFor(open)
+                .FirstOrDefault(reader => reader.IsReading && BacklogOf(reader, open).HasRoom);
+            if (next is null)
             {
-                open.Reader = next;
-                open.ReadNumber = ++_reads;
-                open.OrderingKey = null;
-                BacklogOf(next, open).Count++;
+                continue;
             }
+
+            _reads++;
+            open.Reader = next;
+            open.ReadNumber = _reads;
+            open.OrderingKey = null;
+            BacklogOf(next, open).Count++;
+        }
+
+        IEnumerable<MemoryConsumer> CandidatesFor(OpenEntry open)
+        {
+            // A partition changes its reader only when that reader has no entries left.
+            var current = backlogs.Find(backlog => backlog.Key == open.Entry.Key && backlog.Reader.IsPartitioned);
+            if (current is not null)
+            {
+                return [current.Reader];
+            }
+
+            // Otherwise, the readers take turns.
+            var first = (int)(_reads % readers.Count);
+            return readers.Skip(first).Concat(readers.Take(first));
         }
 
         Backlog BacklogOf(MemoryConsumer reader, OpenEntry open)

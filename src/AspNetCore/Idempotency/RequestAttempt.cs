@@ -6,7 +6,9 @@ using Microsoft.Extensions.Primitives;
 
 namespace AspireRedis.AspNetCore.Idempotency;
 
-/// <summary>Runs an endpoint, and ends the request with one commit: the endpoint's own, or one that stores its response.</summary>
+/// <summary>
+/// Runs an endpoint, and ends the request with one commit: the endpoint's own, or one that stores its response.
+/// </summary>
 /// <param name="context">The context of the request.</param>
 /// <param name="store">The store.</param>
 /// <param name="work">The writes of all attempts.</param>
@@ -14,19 +16,26 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="options">The endpoint's options.</param>
 /// <param name="logger">The logger.</param>
 internal sealed class RequestAttempt(
-    HttpContext context, IRedisStore store, RequestWork work, KeyClaim? claim, IdempotencyOptions options, ILogger logger)
+    HttpContext context,
+    IRedisStore store,
+    RequestWork work,
+    KeyClaim? claim,
+    IdempotencyOptions options,
+    ILogger logger)
 {
     // A client that gives up usually repeats its request, so the endpoint gets this time to finish.
     private static readonly TimeSpan s_gracePeriod = TimeSpan.FromSeconds(30);
 
-    private readonly Dictionary<string, StringValues> _inherited = context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
+    private readonly Dictionary<string, StringValues> _inheritedHeaders =
+        context.Response.Headers.ToDictionary(StringComparer.OrdinalIgnoreCase);
+
     private volatile StoredResponse? _final;
     private volatile bool _mayHaveChanges;
     private volatile bool _isPassingThrough;
     private volatile bool _mustKeepId;
 
     /// <summary>Gets the function that returns the response if another request claims the key first.</summary>
-    public Func<IdempotencyClaim, Task<IResult>>? AnswerDuplicateAsync { get; init; }
+    public Func<IdempotencyClaim, Task<IResult>>? RespondToDuplicateAsync { get; init; }
 
     /// <summary>Keeps the key after an invalid request, because another system may know the request's id.</summary>
     public void KeepId() => _mustKeepId = !options.IsOneTransaction;
@@ -38,17 +47,23 @@ internal sealed class RequestAttempt(
         {
             return null;
         }
+
         if (claim.Stored.Refusal is { } refusal)
         {
             return Replay(refusal);
         }
+
         var response = await FindCommitAsync().ConfigureAwait(false);
         if (response?.Durability is { } durability)
         {
-            // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the same servers.
-            await work.FinishAsync(_ => Task.FromResult(response.ToBytes()), new() { Durability = durability }, context.RequestAborted)
+            // The earlier commit may have failed to reach its durability. This one changes nothing, but waits for the
+            // same servers.
+            var transaction = new TransactionOptions { Durability = durability };
+            await work
+                .FinishAsync(_ => Task.FromResult(response.ToBytes()), transaction, context.RequestAborted)
                 .ConfigureAwait(false);
         }
+
         return response;
     }
 
@@ -63,7 +78,9 @@ internal sealed class RequestAttempt(
         }
         catch (Exception e) when (_final is not null)
         {
-            logger.LogError(e, "The endpoint failed after its final commit. The client gets the response of that commit.");
+            logger.LogError(
+                e,
+                "The endpoint failed after its final commit. The client gets the response of that commit.");
             return _final;
         }
         catch (Exception e) when (!_isPassingThrough && !_mustKeepId && !e.IsRedisError())
@@ -72,16 +89,20 @@ internal sealed class RequestAttempt(
             {
                 return earlier;
             }
+
             throw;
         }
+
         if (_isPassingThrough)
         {
             return Results.Empty;
         }
+
         if (_final is not null)
         {
             return _final;
         }
+
         try
         {
             return await EndAsync(response).ConfigureAwait(false);
@@ -89,28 +110,40 @@ internal sealed class RequestAttempt(
         catch (Exception e) when (response.Status < 400 && e.IsRedisError())
         {
             // A refusal must be stored before it is sent. Otherwise, another attempt could still commit.
-            logger.LogWarning("Could not store a response, so a repeated request runs the endpoint again: {Reason}", e.Message);
+            logger.LogWarning(
+                "Could not store a response, so a repeated request runs the endpoint again: {Reason}",
+                e.Message);
             return response;
         }
     }
 
     public Task<bool> OnceAsync(
-        string name, Func<IRedisTransaction, Task> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        string name,
+        Func<IRedisTransaction, Task> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
     {
         if (options.IsOneTransaction)
         {
             throw new InvalidOperationException($"Nothing was written. {work.Remedy}");
         }
+
         _mayHaveChanges = true;
         return work.OnceAsync(name, function, transaction, cancellationToken);
     }
 
     public Task<StoredResponse> CommitAsync<T>(
-        Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
-        => work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+        Func<IRedisTransaction, Task<T>> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
+    {
+        return work.Writes.RunFinalAsync(() => RenderAndCommitAsync(function, transaction, cancellationToken));
+    }
 
     private async Task<StoredResponse> RenderAndCommitAsync<T>(
-        Func<IRedisTransaction, Task<T>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<T>> function,
+        TransactionOptions? transaction,
+        CancellationToken cancellationToken)
     {
         using var rendering = new CancellationTokenSource();
         var renderingEnded = rendering.Token;
@@ -120,14 +153,18 @@ internal sealed class RequestAttempt(
             if (claim is null)
             {
                 UnitOfWork.Suppress();
-                return _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
+                _final = await store.TransactAsync(RenderAsync, transaction, cancellationToken).ConfigureAwait(false);
+                return _final;
             }
+
             var earlier = await StoreAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            return _final = earlier ?? response!;
+            _final = earlier ?? response!;
+            return _final;
         }
         catch (NoChangesException)
         {
-            return _final = await EndAsync(response!).ConfigureAwait(false);
+            _final = await EndAsync(response!).ConfigureAwait(false);
+            return _final;
         }
         finally
         {
@@ -138,60 +175,84 @@ internal sealed class RequestAttempt(
         async Task<StoredResponse> RenderAsync(IRedisTransaction tx)
         {
             var result = await function(tx).ConfigureAwait(false);
-            return await ResultRenderer.RenderAsync(result, context, _inherited, renderingEnded).ConfigureAwait(false);
+            return await ResultRenderer
+                .RenderAsync(result, context, _inheritedHeaders, renderingEnded)
+                .ConfigureAwait(false);
         }
 
         async Task<byte[]> RunAsync(IRedisTransaction tx)
         {
-            response = await RenderAsync(tx).ConfigureAwait(false) with { Durability = transaction?.Durability };
-            if (!((Transaction)tx).HasChanges && !IsKeptInFull(response.Status))
+            var rendered = await RenderAsync(tx).ConfigureAwait(false);
+            response = rendered with { Durability = transaction?.Durability };
+            if (!((Transaction)tx).HasChanges && !HasFullRetention(response.Status))
             {
                 throw new NoChangesException();
             }
+
             _mayHaveChanges = true;
             return response.ToBytes();
         }
     }
 
-    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
-
     private static bool IsTransient(int status) => status is 408 or 429 or >= 500;
 
-    private bool IsBrief(int status) => status >= 400 && options.ErrorRetentionPeriod is not null;
+    private bool FreesKey(int status) => !_mustKeepId && status is 400 or 401 or 403 or 413 or 415;
 
-    private bool IsKeptInFull(int status) => !FreesKey(status) && !IsTransient(status) && !IsBrief(status);
+    /// <summary>Returns whether a response with this status is stored for the whole retention period.</summary>
+    private bool HasFullRetention(int status)
+    {
+        if (FreesKey(status) || IsTransient(status))
+        {
+            return false;
+        }
+
+        return status < 400 || options.ErrorRetentionPeriod is null;
+    }
 
     private async Task<StoredResponse> RecordAsync(RequestDelegate endpoint)
     {
         var clientLeft = context.RequestAborted;
         var timeout = context.Features.Get<IHttpRequestTimeoutFeature>()?.RequestTimeoutToken ?? default;
         using var aborted = CancellationTokenSource.CreateLinkedTokenSource(timeout);
-        using var recorder = new ResponseRecorder(context, async () =>
-        {
-            await EndWithoutResponseAsync().ConfigureAwait(false);
-            _isPassingThrough = true;
-            clientLeft.ThrowIfCancellationRequested();
-        });
-        using var registration = clientLeft.Register(() => aborted.CancelAfter(_isPassingThrough ? TimeSpan.Zero : s_gracePeriod));
+        using var recorder = new ResponseRecorder(context, StartPassingThroughAsync);
+        using var registration = clientLeft.Register(AbortEndpoint);
         context.RequestAborted = aborted.Token;
         try
         {
-            var body = await recorder.RecordAsync(_ => work.Writes.RunAsync(() => endpoint(context))).ConfigureAwait(false);
+            var body = await recorder.RecordAsync(RunEndpointAsync).ConfigureAwait(false);
             if (!_isPassingThrough)
             {
                 // After a cancellation, the body may be incomplete.
                 aborted.Token.ThrowIfCancellationRequested();
                 StoredResponse.ThrowIfInvalid(context.Response, body);
             }
-            return StoredResponse.Of(context.Response, _inherited, body);
+
+            return StoredResponse.Of(context.Response, _inheritedHeaders, body);
         }
         finally
         {
             context.RequestAborted = clientLeft;
         }
+
+        Task RunEndpointAsync(HttpContext _) => work.Writes.RunAsync(() => endpoint(context));
+
+        void AbortEndpoint()
+        {
+            var delay = _isPassingThrough ? TimeSpan.Zero : s_gracePeriod;
+            aborted.CancelAfter(delay);
+        }
+
+        async Task StartPassingThroughAsync()
+        {
+            await EndWithoutResponseAsync().ConfigureAwait(false);
+            _isPassingThrough = true;
+            clientLeft.ThrowIfCancellationRequested();
+        }
     }
 
-    /// <summary>Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.</summary>
+    /// <summary>
+    /// Ends the request before a response that cannot be stored begins, so that a repetition does not run the endpoint.
+    /// </summary>
     private async Task EndWithoutResponseAsync()
     {
         await work.Writes.EndAsync().ConfigureAwait(false);
@@ -203,36 +264,52 @@ internal sealed class RequestAttempt(
             {
                 return;
             }
+
             _final = ending;
         }
-        throw new InvalidOperationException("The request has already ended with a final commit, so it cannot send another response.");
+
+        throw new InvalidOperationException(
+            "The request has already ended with a final commit, so it cannot send another response.");
     }
 
-    /// <summary>Ends the request without changes. Returns the response of another attempt if that one has ended it first.</summary>
+    /// <summary>
+    /// Ends the request without changes. Returns the response of another attempt if that one has ended it first.
+    /// </summary>
     private async Task<StoredResponse> EndAsync(StoredResponse response)
     {
-        if (claim is null || IsTransient(response.Status) || await TryEndWithoutChangesAsync(response).ConfigureAwait(false))
+        if (claim is null || IsTransient(response.Status))
         {
             return response;
         }
-        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes()), null, default).ConfigureAwait(false);
+
+        if (await TryEndWithoutChangesAsync(response).ConfigureAwait(false))
+        {
+            return response;
+        }
+
+        var earlier = await StoreAsync(_ => Task.FromResult(response.ToBytes())).ConfigureAwait(false);
         return earlier ?? response;
     }
 
-    /// <summary>Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.</summary>
+    /// <summary>
+    /// Frees the idempotency key after the endpoint has thrown, unless the request may have changed data.
+    /// </summary>
     /// <returns>The response to send if another request with this key was first; otherwise, null.</returns>
     private async Task<StoredResponse?> EndAfterExceptionAsync()
     {
-        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with the same key.
-        var hasEnded = await TryEndWithoutChangesAsync(new(StatusCodes.Status400BadRequest, [], [])).ConfigureAwait(false);
+        // Middleware may answer the exception with 400. The client must then be able to send a corrected request with
+        // the same key.
+        var badRequest = new StoredResponse(StatusCodes.Status400BadRequest, Headers: [], Body: []);
+        var hasEnded = await TryEndWithoutChangesAsync(badRequest).ConfigureAwait(false);
         if (hasEnded || claim is null || _mayHaveChanges || !options.IsOneTransaction)
         {
             return null;
         }
+
         try
         {
             // Without a lock, the endpoint may have failed only because it saw the changes of a duplicate.
-            return await StoreAsync(_ => throw new NoChangesException(), null, default).ConfigureAwait(false);
+            return await StoreAsync(_ => throw new NoChangesException()).ConfigureAwait(false);
         }
         catch (NoChangesException)
         {
@@ -240,31 +317,53 @@ internal sealed class RequestAttempt(
         }
     }
 
-    /// <summary>Makes the final commit. Returns null after success, or the response to send if another request was first.</summary>
+    /// <summary>
+    /// Makes the final commit. Returns null after success, or the response to send if another request was first.
+    /// </summary>
     private async Task<StoredResponse?> StoreAsync(
-        Func<IRedisTransaction, Task<byte[]>> function, TransactionOptions? transaction, CancellationToken cancellationToken)
+        Func<IRedisTransaction, Task<byte[]>> function,
+        TransactionOptions? transaction = null,
+        CancellationToken cancellationToken = default)
     {
         try
         {
             var isApplied = await work.FinishAsync(RunAsync, transaction, cancellationToken).ConfigureAwait(false);
-            return isApplied ? null : await GetCommitAsync().ConfigureAwait(false);
+            if (isApplied)
+            {
+                return null;
+            }
+
+            return await FindCommitAsync().ConfigureAwait(false) ?? StoredResponse.Gone;
         }
         catch (KeyClaim.KeyTakenException e)
         {
-            var answer = await AnswerDuplicateAsync!(e.Claim).ConfigureAwait(false);
-            return answer as StoredResponse ?? await ResultRenderer.RenderAsync(answer, context, _inherited, default).ConfigureAwait(false);
+            var result = await RespondToDuplicateAsync!(e.Claim).ConfigureAwait(false);
+            if (result is StoredResponse stored)
+            {
+                return stored;
+            }
+
+            return await ResultRenderer
+                .RenderAsync(result, context, _inheritedHeaders, CancellationToken.None)
+                .ConfigureAwait(false);
         }
 
-        Task<byte[]> RunAsync(IRedisTransaction tx) => claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
+        Task<byte[]> RunAsync(IRedisTransaction tx)
+        {
+            return claim!.RunFinalCommitAsync(tx, function, options.RetentionPeriod);
+        }
     }
 
-    /// <summary>Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.</summary>
+    /// <summary>
+    /// Frees the key of a refused request, at once or after a period, if no attempt has changed anything or still can.
+    /// </summary>
     private async Task<bool> TryEndWithoutChangesAsync(StoredResponse response)
     {
-        if (claim is null || _mayHaveChanges || IsKeptInFull(response.Status))
+        if (claim is null || _mayHaveChanges || HasFullRetention(response.Status))
         {
             return false;
         }
+
         var ending = FreesKey(response.Status)
             ? claim.TryFreeAsync()
             : claim.TryRefuseAsync(response, options.ErrorRetentionPeriod!.Value);
@@ -273,15 +372,19 @@ internal sealed class RequestAttempt(
         {
             await work.Marks.ReleaseAsync(TimeSpan.Zero, default).ConfigureAwait(false);
         }
+
         return hasEnded;
     }
-
-    private async Task<StoredResponse> GetCommitAsync() => await FindCommitAsync().ConfigureAwait(false) ?? StoredResponse.Gone;
 
     private async Task<StoredResponse?> FindCommitAsync()
     {
         var stored = await work.FindCommitAsync(default).ConfigureAwait(false);
-        return stored is null ? null : Replay(StoredResponse.FromBytes(stored));
+        if (stored is null)
+        {
+            return null;
+        }
+
+        return Replay(StoredResponse.FromBytes(stored));
     }
 
     private StoredResponse Replay(StoredResponse response)

@@ -13,15 +13,20 @@ namespace AspireRedis.AspNetCore.Idempotency;
 /// <param name="Body">The body; null if the response has been erased, or could not be stored.</param>
 internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> Headers, byte[]? Body) : IResult
 {
+    private const string HeaderNameSymbols = "!#$%&'*+-.^_`|~";
+
     public static StoredResponse Gone { get; } = new(StatusCodes.Status410Gone, [], null);
 
     /// <summary>Gets the durability requested by the final commit; null for the default.</summary>
     public Durability? Durability { get; init; }
 
-    /// <summary>Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.</summary>
+    /// <summary>
+    /// Gets the cookies. They are not stored, because a cookie could sign in anyone who repeats the request.
+    /// </summary>
     [JsonIgnore]
     public StringValues Cookies { get; init; }
 
+    /// <summary>Captures a response, without the headers that middleware sets for every request.</summary>
     /// <param name="response">The response that has the status and the headers.</param>
     /// <param name="inherited">The headers that middleware has set, and sets again for a repeated request.</param>
     /// <param name="body">The body.</param>
@@ -31,7 +36,10 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
             .Where(header => inherited.GetValueOrDefault(header.Key) != header.Value)
             .Where(header => !header.Key.Equals(HeaderNames.SetCookie, StringComparison.OrdinalIgnoreCase))
             .ToDictionary(header => header.Key, header => header.Value.ToArray());
-        return new(response.StatusCode, headers, body) { Cookies = response.Headers.SetCookie };
+        return new StoredResponse(response.StatusCode, headers, body)
+        {
+            Cookies = response.Headers.SetCookie,
+        };
     }
 
     /// <summary>Refuses a response that the server could not send, because each repetition would fail too.</summary>
@@ -39,25 +47,38 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
     {
         foreach (var (name, values) in response.Headers)
         {
-            var isNameValid = name.Length > 0
-                && name.All(c => char.IsAsciiLetterOrDigit(c) || "!#$%&'*+-.^_`|~".Contains(c, StringComparison.Ordinal));
-            if (!isNameValid || values.ToString().Any(c => c is not ('\t' or (>= ' ' and <= '~'))))
+            var isNameValid = name.Length > 0 && name.All(IsValidInHeaderName);
+            if (!isNameValid || !values.ToString().All(IsValidInHeaderValue))
             {
-                throw new InvalidOperationException($"The response cannot be sent, because its header '{name}' has an invalid character. "
+                throw new InvalidOperationException(
+                    $"The response cannot be sent, because its header '{name}' has an invalid character. "
                     + "Use only printable ASCII, for example with Uri.EscapeDataString.");
             }
         }
-        var expected = response.StatusCode is 204 or 205 or 304 ? 0 : response.ContentLength ?? body.Length;
-        if (body.Length != expected)
+
+        var expectedLength = response.ContentLength ?? body.Length;
+        if (response.StatusCode is 204 or 205 or 304)
         {
-            throw new InvalidOperationException($"The response cannot be sent, because its body has {body.Length} bytes, but its status or "
-                + $"its Content-Length requires {expected}.");
+            expectedLength = 0;
+        }
+
+        if (body.Length != expectedLength)
+        {
+            throw new InvalidOperationException(
+                $"The response cannot be sent, because its body has {body.Length} bytes, "
+                + $"but its status or its Content-Length requires {expectedLength}.");
         }
     }
 
-    public static StoredResponse FromBytes(byte[] bytes) => JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
+    public static StoredResponse FromBytes(byte[] bytes)
+    {
+        return JsonSerializer.Deserialize(bytes, IdempotencyJson.Default.StoredResponse)!;
+    }
 
-    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
+    public byte[] ToBytes()
+    {
+        return JsonSerializer.SerializeToUtf8Bytes(this, IdempotencyJson.Default.StoredResponse);
+    }
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
@@ -67,21 +88,38 @@ internal sealed record StoredResponse(int Status, Dictionary<string, string?[]> 
         {
             return IdempotencyProblems.Forgotten.ExecuteAsync(httpContext);
         }
+
         response.StatusCode = Status;
         foreach (var (name, values) in Headers)
         {
             response.Headers[name] = new StringValues(values);
         }
+
         response.Headers.SetCookie = response.Headers.SetCookie.Union(Cookies).ToArray();
+
         // Middleware can add problem details to an empty response only if nothing has been written.
-        return Body.Length == 0 ? Task.CompletedTask : response.Body.WriteAsync(Body, 0, Body.Length);
+        if (Body.Length == 0)
+        {
+            return Task.CompletedTask;
+        }
+
+        return response.Body.WriteAsync(Body, 0, Body.Length);
     }
+
+    private static bool IsValidInHeaderName(char c)
+    {
+        return char.IsAsciiLetterOrDigit(c) || HeaderNameSymbols.Contains(c, StringComparison.Ordinal);
+    }
+
+    private static bool IsValidInHeaderValue(char c) => c is '\t' or (>= ' ' and <= '~');
 }
 
 /// <summary>The first request with an idempotency key.</summary>
 /// <param name="RequestId">The id under which the named writes and the final commit are remembered.</param>
 /// <param name="Fingerprint">The hash of the method, the URL and the content.</param>
-/// <param name="Refusal">The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.</param>
+/// <param name="Refusal">
+/// The response, if it is stored only for <see cref="IdempotencyOptions.ErrorRetentionPeriod"/>.
+/// </param>
 internal sealed record IdempotencyClaim(string RequestId, string Fingerprint, StoredResponse? Refusal = null);
 
 [JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
