@@ -78,10 +78,10 @@ internal sealed class JobRunner(
         return Encoding.UTF8.GetString(Encoding.UTF8.GetBytes(message));
     }
 
-    private static Activity? StartActivity(RecurringJobState state, string name)
+    private static Activity? StartActivity(JobDefinition job, RecurringJobState state)
     {
         var open = state.Open!;
-        return CoordinationDiagnostics.ActivitySource.StartActivity($"run {name}")
+        return CoordinationDiagnostics.ActivitySource.StartActivity($"run {job.Name}")
             ?.SetTag("redis.job.argument", state.Argument)
             .SetTag("redis.job.occurrence", $"{open.Occurrence:O}")
             .SetTag("redis.job.attempt", open.Failures + 1)
@@ -221,7 +221,7 @@ internal sealed class JobRunner(
             attempt.Abort);
         using var ended = new CancellationTokenSource();
         var keepAlive = KeepAliveAsync(attempt, lease, ending, ended.Token);
-        using var activity = StartActivity(state, job.Name);
+        using var activity = StartActivity(job, state);
 
         // Run the job on another thread. Otherwise, a job that blocks its thread could not be reported for ignoring
         // cancellation.
