@@ -52,14 +52,16 @@ public interface IConsumerGroups
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> PauseAsync(string stream, string group, CancellationToken cancellationToken = default);
 
-    /// <summary>Resumes a paused group. Events that were waiting for a retry are delivered at once.</summary>
+    /// <summary>Resumes a paused group, and ends the wait that a handler has asked for the whole group.</summary>
+    /// <remarks>After a pause, events that were waiting for a retry are delivered at once, unless they have a fairness key.</remarks>
     /// <inheritdoc cref="DescribeAsync" path="/param"/>
     /// <returns>true if the group exists; otherwise, false.</returns>
     Task<bool> ResumeAsync(string stream, string group, CancellationToken cancellationToken = default);
 
     /// <summary>Makes a group handle its events again, for example to rebuild data. Its instances keep running.</summary>
     /// <remarks>
-    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take effect again. This includes
+    /// The group begins a new <see cref="EventContext.Epoch"/>, in which its final commits and named writes take
+    /// effect again. This includes
     /// the events that they publish. Unfinished events before <paramref name="from"/> are dropped, and a paused group stays paused. If the
     /// call fails with an error of Redis, only some partitions may have restarted, so repeat it.
     /// </remarks>
