@@ -77,7 +77,9 @@ internal sealed class Stock(
             foreach (var group in groups)
             {
                 var fenced = new TransactionOptions { Leases = LocksOf(group).ConvertAll(name => held[name]) };
-                transactions.Add(store.TransactAsync(tx => ReserveAsync(tx, buyer, group, isDryRun), fenced));
+                // A cancellation must not leave the items of only some partitions reserved.
+                transactions.Add(
+                    store.TransactAsync(tx => ReserveAsync(tx, buyer, group, isDryRun), fenced, CancellationToken.None));
             }
             var results = await Task.WhenAll(transactions);
             return [.. results.SelectMany(result => result)];
