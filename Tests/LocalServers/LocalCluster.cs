@@ -69,4 +69,13 @@ public sealed class LocalCluster : LocalDeployment
     /// </param>
     internal Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
         => Control.MoveSlotAsync(slot, from, to, cancellationToken);
+
+    /// <summary>Begins to move a slot, and stops after one key, as if the move had been interrupted.</summary>
+    internal async Task MoveSlotPartlyAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken = default)
+    {
+        await using var source = Control.LinkTo(from, TimeSpan.FromSeconds(60));
+        await using var target = Control.LinkTo(to);
+        await RedisClusterControl.BeginMoveAsync(slot, source, target, cancellationToken);
+        await Control.TryMoveKeysAsync(slot, source, to, maxCount: 1, cancellationToken);
+    }
 }

@@ -48,13 +48,13 @@ public sealed class DistributedLockProvider(
         public ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
             TimeSpan timeout = default,
             CancellationToken cancellationToken = default)
-            => ToHandleAsync(leases.TryAcquireAsync(Name, Options(timeout), cancellationToken));
+            => ToHandleAsync(leases.TryAcquireAsync(Name, CreateOptions(timeout), cancellationToken));
 
         public ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
             TimeSpan? timeout = null,
             CancellationToken cancellationToken = default)
         {
-            var options = Options(timeout ?? Timeout.InfiniteTimeSpan);
+            var options = CreateOptions(timeout ?? Timeout.InfiniteTimeSpan);
             return ToHandleAsync(leases.AcquireAsync(Name, options, cancellationToken)!)!;
         }
 
@@ -69,7 +69,7 @@ public sealed class DistributedLockProvider(
             => AcquireAsync(timeout, cancellationToken).AsTask().GetAwaiter().GetResult();
 
         // DistributedLock accepts this range, and throws at the call instead of in the task.
-        private static LeaseOptions Options(TimeSpan timeout)
+        private static LeaseOptions CreateOptions(TimeSpan timeout)
         {
             if (timeout != Timeout.InfiniteTimeSpan && timeout.TotalMilliseconds is < 0 or > int.MaxValue)
             {

@@ -91,7 +91,7 @@ internal static class RedisDeployments
             .WithParentRelationship(deployment)
             .WithIconName(role == RedisRole.Sentinel ? "Eye" : "Database")
             .WithHealthCheck(healthCheck)
-            .OnBeforeResourceStarted((_, _, token) => resource.PreparedAsync(token))
+            .OnBeforeResourceStarted((_, _, token) => resource.WaitForLayoutAsync(token))
             .OnResourceReady((node, _, _) =>
             {
                 // The start order matters only the first time. Later, any server can be the primary, and a failed one must not delay the
@@ -172,7 +172,7 @@ internal static class RedisDeployments
         // This resource has no process of its own. The watcher sets the state to Running when clients can use the nodes.
         await notifications.PublishUpdateAsync(resource, s => s with { StartTimeStamp = DateTime.UtcNow });
         _ = new RedisNodeWatcher(health, notifications, @event.Logger).RunAsync(lifetime.ApplicationStopping);
-        _ = resource.JoinAsync(@event.Logger, lifetime.ApplicationStopping);
+        _ = resource.JoinNodesAsync(@event.Logger, lifetime.ApplicationStopping);
     }
 
     /// <summary>Resumes frozen nodes, so that they can stop together with the application.</summary>

@@ -174,7 +174,7 @@ public static class RedisRegionsBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         var regions = builder.Resource;
-        await regions.PreparedAsync(cancellationToken);
+        await regions.WaitForLayoutAsync(cancellationToken);
         return regions.SettingsFor(regions.ActiveRegion, control: true, user: null);
     }
 
@@ -216,7 +216,7 @@ public static class RedisRegionsBuilderExtensions
                 return;
             }
 
-            await regions.PreparedAsync(context.CancellationToken);
+            await regions.WaitForLayoutAsync(context.CancellationToken);
             var region = standby ? regions.StandbyRegion : regions.ActiveRegion;
             foreach (var (name, value) in regions.SettingsFor(region, control, user))
             {

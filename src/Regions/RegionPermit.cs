@@ -93,7 +93,7 @@ internal sealed class PermitWriter(TimeProvider clock)
         var time = (object?[])timeReply!;
         // The server's reply is slightly old, so the permit may expire too early, but never too late.
         var remaining = clock.GetElapsedTime(clock.GetTimestamp(), validUntil);
-        var serverNow = (Number(time[0]) * 1000) + (Number(time[1]) / 1000);
+        var serverNow = (ParseNumber(time[0]) * 1000) + (ParseNumber(time[1]) / 1000);
         var expiresAt = serverNow + (long)remaining.TotalMilliseconds;
 
         string[] keys = [RegionPermit.Key, RegionPermit.LastKey, RegionPermit.FormerKey, RegionPermit.HandOverKey];
@@ -102,5 +102,5 @@ internal sealed class PermitWriter(TimeProvider clock)
         return RegionPermit.Parse(newer);
     }
 
-    private static long Number(object? text) => long.Parse((string)text!, CultureInfo.InvariantCulture);
+    private static long ParseNumber(object? text) => long.Parse((string)text!, CultureInfo.InvariantCulture);
 }

@@ -61,7 +61,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     /// <exception cref="NoQuorumException">Too few witnesses responded.</exception>
     public async Task<RegionLease?> AcquireAsync(string region, long above, CancellationToken cancellationToken)
     {
-        await Nodes.FirstContactAsync(cancellationToken).ConfigureAwait(false);
+        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
         for (var proposal = 1; ; proposal++)
         {
             var token = _tokens.Next(above);
@@ -94,7 +94,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     /// <exception cref="NoQuorumException">Too few witnesses responded.</exception>
     public async Task<RegionLease?> RenewAsync(string region, long epoch, CancellationToken cancellationToken)
     {
-        await Nodes.FirstContactAsync(cancellationToken).ConfigureAwait(false);
+        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
         var (lease, outcome) = await ProposeAsync(region, epoch, cancellationToken).ConfigureAwait(false);
         if (lease is null && outcome.IsWithoutQuorum)
         {
@@ -120,8 +120,8 @@ internal sealed class RegionWitnesses : IAsyncDisposable
         RedisKey[] keys = [leaseKeys.Lease, leaseKeys.Fence, s_lastKey];
         RedisValue[] arguments =
         [
-            Owner(from),
-            Owner(to),
+            FormatOwner(from),
+            FormatOwner(to),
             (long)_options.LeaseTtl.TotalMilliseconds,
             token,
             new RegionPermit(to, token).ToString(),
@@ -134,13 +134,13 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 
     /// <summary>Releases the lease. Call this only if no write permit was granted under it.</summary>
     public Task ReleaseAsync(RegionLease lease)
-        => Nodes.ReleaseAsync(Nodes.Nodes, Lease, Owner(lease.Region), lease.Epoch, _options.LeaseTtl, publish: false);
+        => Nodes.ReleaseAsync(Nodes.Nodes, Lease, FormatOwner(lease.Region), lease.Epoch, _options.LeaseTtl, publish: false);
 
     /// <summary>Returns the last active region and the lease holder; each is null if there is none.</summary>
     /// <exception cref="RegionException">Too few witnesses are available.</exception>
     public async Task<(RegionPermit? Last, string? Holder)> ReadAsync(CancellationToken cancellationToken)
     {
-        await Nodes.FirstContactAsync(cancellationToken).ConfigureAwait(false);
+        await Nodes.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
         var replies = await SendToAllAsync(database => database.StringGetAsync([s_lastKey, Lease]), cancellationToken)
             .ConfigureAwait(false);
         if (replies.Count < Majority)
@@ -164,7 +164,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
             .CountBy(name => name)
             .FirstOrDefault(votes => votes.Value >= Majority)
             .Key;
-        var holder = _options.Regions.FirstOrDefault(r => Owner(r.Name) == owner);
+        var holder = _options.Regions.FirstOrDefault(r => FormatOwner(r.Name) == owner);
         return (last, holder?.Name ?? owner);
     }
 
@@ -183,7 +183,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
 
     public ValueTask DisposeAsync() => _provider.DisposeAsync();
 
-    private static string Owner(string region) => $"region:{region}";
+    private static string FormatOwner(string region) => $"region:{region}";
 
     private async Task<(RegionLease? Lease, RedlockOutcome Outcome)> ProposeAsync(
         string region,
@@ -192,8 +192,8 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     {
         // Measures from before the request, because the witnesses start the TTL later.
         var started = _clock.GetTimestamp();
-        var round = Nodes.Ask(Lease, Owner(region), _options.LeaseTtl, token);
-        var outcome = await Nodes.OutcomeAsync(round, _options.LeaseTtl, cancellationToken).ConfigureAwait(false);
+        var round = Nodes.Ask(Lease, FormatOwner(region), _options.LeaseTtl, token);
+        var outcome = await Nodes.WaitForOutcomeAsync(round, _options.LeaseTtl, cancellationToken).ConfigureAwait(false);
         var lease = round.Quorum.IsReached ? LeaseIfValid(region, token, started) : null;
         return (lease, outcome);
     }
@@ -213,7 +213,7 @@ internal sealed class RegionWitnesses : IAsyncDisposable
     {
         var quorum = new RedlockQuorum(Count);
         var requests = Nodes.Nodes.Select(SendAsync).ToList();
-        await quorum.DecidedAsync(_options.NodeTimeout, _clock, cancellationToken).ConfigureAwait(false);
+        await quorum.WaitForDecisionAsync(_options.NodeTimeout, _clock, cancellationToken).ConfigureAwait(false);
 
         var all = Task.WhenAll(requests);
         if (await Task.WhenAny(all, Task.Delay(s_gracePeriod, cancellationToken)).ConfigureAwait(false) != all)

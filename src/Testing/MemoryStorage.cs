@@ -114,7 +114,7 @@ internal sealed class MemoryStorage(
         return null;
     }
 
-    private static NameValueEntry[] Pairs(RedisValue[] fields)
+    private static NameValueEntry[] ToPairs(RedisValue[] fields)
     {
         return fields
             .Chunk(2)
@@ -130,7 +130,7 @@ internal sealed class MemoryStorage(
             Change.Schedule timer => timer.Fields,
             _ => null,
         };
-        return fields is not null && StreamFields.Find(Pairs(fields), StreamFields.RawEventType) == type.Name;
+        return fields is not null && StreamFields.Find(ToPairs(fields), StreamFields.RawEventType) == type.Name;
     }
 
     private CommitOutcome Check(Commit commit)
@@ -244,11 +244,11 @@ internal sealed class MemoryStorage(
                 state.Records[write.Key] = (write.Stored, expires ? state.Now + write.TimeToLive : null);
                 break;
             case Change.Append append:
-                StreamOf(append).Append(append.Key, Pairs(append.Fields));
+                StreamOf(append).Append(append.Key, ToPairs(append.Fields));
                 break;
             case Change.Schedule timer:
                 var dueAt = state.Now + timer.Delay ?? timer.DueAt;
-                StreamOf(timer).Schedule(timer.Timer, dueAt, timer.Key, Pairs(timer.Fields));
+                StreamOf(timer).Schedule(timer.Timer, dueAt, timer.Key, ToPairs(timer.Fields));
                 break;
             case Change.Unschedule timer:
                 StreamOf(timer).Unschedule(timer.Timer);

@@ -10,17 +10,17 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
 {
     /// <summary>Connects to a node, runs one command, and disconnects.</summary>
     /// <inheritdoc cref="NodeLink.PipelineAsync" path="/exception"/>
-    public Task<object?> ExecuteAsync(RedisNode node, CancellationToken token, params object[] command)
-        => AddressOf(node).ExecuteAsync(layout.Login, layout.Tls, token, command);
+    public Task<object?> ExecuteAsync(RedisNode node, CancellationToken cancellationToken, params object[] command)
+        => AddressOf(node).ExecuteAsync(layout.Login, layout.Tls, cancellationToken, command);
 
     /// <summary>Reads the state of several nodes at the same time, because a frozen node fails only after the timeout.</summary>
-    /// <param name="token">The token to monitor for cancellation requests.</param>
+    /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <param name="nodes">The nodes; null for all.</param>
     /// <returns>A report for each node; null for a node that does not respond.</returns>
-    public async Task<NodeReports> ReportAsync(CancellationToken token, IEnumerable<RedisNode>? nodes = null)
+    public async Task<NodeReports> ReportAsync(CancellationToken cancellationToken, IEnumerable<RedisNode>? nodes = null)
     {
         nodes ??= layout.Nodes;
-        var results = await Task.WhenAll(nodes.Select(node => TryReadAsync(node, token)));
+        var results = await Task.WhenAll(nodes.Select(node => TryReadAsync(node, cancellationToken)));
 
         var reports = new NodeReports();
         foreach (var result in results)
@@ -33,16 +33,16 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
     }
 
     /// <summary>Checks the whole deployment. Returns the first problem; null if the deployment is complete and healthy.</summary>
-    public async Task<string?> FindProblemAsync(CancellationToken token)
+    public async Task<string?> FindProblemAsync(CancellationToken cancellationToken)
     {
-        var reports = await ReportAsync(token);
+        var reports = await ReportAsync(cancellationToken);
         return reports.FirstFailure ?? FindProblem(reports);
     }
 
     /// <summary>Checks one node, which must respond. A replica must also be in sync. Returns the problem; null if there is none.</summary>
-    public async Task<string?> FindProblemAsync(RedisNode node, CancellationToken token)
+    public async Task<string?> FindProblemAsync(RedisNode node, CancellationToken cancellationToken)
     {
-        var reports = await ReportAsync(token, [node]);
+        var reports = await ReportAsync(cancellationToken, [node]);
         return reports.FirstFailure ?? FindLinkProblem(node, reports[node]!);
     }
 
@@ -60,28 +60,28 @@ internal abstract class DeploymentProbe(NodeLayout layout, Func<RedisNode, Redis
     protected abstract string? FindProblem(NodeReports reports);
 
     /// <summary>Reads the state of one node.</summary>
-    protected abstract Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token);
+    protected abstract Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken cancellationToken);
 
-    protected static async Task<ServerReading> ReadServerAsync(NodeLink link, CancellationToken token)
+    protected static async Task<ServerReading> ReadServerAsync(NodeLink link, CancellationToken cancellationToken)
     {
-        var info = await link.ExecuteAsync(token, "INFO");
+        var info = await link.ExecuteAsync(cancellationToken, "INFO");
         return new ServerReading(link.Node, NodeFields.OfInfo((string)info!), before: null, DateTimeOffset.UtcNow);
     }
 
-    protected NodeLink LinkTo(RedisNode node, TimeSpan? timeout = null)
+    public NodeLink LinkTo(RedisNode node, TimeSpan? timeout = null)
         => AddressOf(node).Link(layout.Login, layout.Tls, timeout);
 
     private RedisAddress AddressOf(RedisNode node) => reachedAt?.Invoke(node) ?? node.Address;
 
-    private async Task<ReadResult> TryReadAsync(RedisNode node, CancellationToken token)
+    private async Task<ReadResult> TryReadAsync(RedisNode node, CancellationToken cancellationToken)
     {
         await using var link = LinkTo(node);
         try
         {
-            var report = await ReadAsync(node, link, token);
+            var report = await ReadAsync(node, link, cancellationToken);
             return new ReadResult(node, report, null);
         }
-        catch (Exception e) when (!token.IsCancellationRequested && e.IsRedisError())
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested && e.IsRedisError())
         {
             return new ReadResult(node, null, $"{node.Name} does not respond: {e.Message}");
         }

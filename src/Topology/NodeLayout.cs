@@ -82,7 +82,7 @@ internal abstract class NodeLayout
     public abstract string ConnectionStringFor(RedisLogin? login);
 
     /// <summary>Returns a connection string that lists one node, with the administrator's credentials.</summary>
-    public string ConnectionStringOf(RedisNode node) => ListOf([node], "", Login);
+    public string ConnectionStringOf(RedisNode node) => BuildConnectionString([node], "", Login);
 
     /// <summary>Returns the initial content of a node's configuration file.</summary>
     /// <param name="node">A node of this deployment.</param>
@@ -145,7 +145,7 @@ internal abstract class NodeLayout
         }
     }
 
-    protected string ListOf(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
+    protected string BuildConnectionString(IEnumerable<RedisNode> nodes, string settings, RedisLogin? login)
         => $"{string.Join(',', nodes.Select(n => n.Address))}{settings}{login?.Suffix}{Tls?.Suffix}";
 
     private static bool IsUser(string line) => line.StartsWith(UserPrefix, StringComparison.Ordinal);

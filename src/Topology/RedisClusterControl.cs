@@ -22,7 +22,7 @@ internal sealed class RedisClusterControl(
     private const int MaxParallelSlots = 8;
     private const int SlotsPerProgressReport = 100;
     private const int MaxMigrateAttempts = 10;
-    private const int MaxEpochChecks = 100;
+    private const int MaxEpochChecks = 600;
 
     // MIGRATE blocks the node. With a longer timeout, the other nodes would consider this node failed.
     private const int MigrateIdleMilliseconds = 500;
@@ -47,19 +47,19 @@ internal sealed class RedisClusterControl(
         var problem = "no node has responded yet";
         try
         {
-            var views = new List<ClusterView>();
+            var views = new Dictionary<RedisNode, ClusterView>();
             foreach (var node in topology.Nodes)
             {
-                views.Add(await DescribeAsync(node, deadline.Token));
+                views[node] = await DescribeAsync(node, deadline.Token);
             }
 
-            if (!views.Exists(v => v.Nodes.Count > 1))
+            if (views.Values.All(view => view.Nodes.Count <= 1))
             {
                 await AssignSlotsAsync(views, deadline.Token);
             }
 
             problem = "not all nodes are connected to one another";
-            await ConnectNodesAsync(views[0], deadline.Token);
+            await ConnectNodesAsync(views[topology.Nodes[0]], deadline.Token);
             await AttachReplicasAsync(deadline.Token);
             while (await FindProblemAsync(deadline.Token) is { } remaining)
             {
@@ -116,40 +116,18 @@ internal sealed class RedisClusterControl(
     /// <param name="from">The slot's current primary.</param>
     /// <param name="to">The slot's new primary.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
-    /// <param name="keys">
-    /// The number of keys after which the method stops, as if the move was interrupted; null to move the whole slot.
-    /// </param>
     /// <exception cref="IOException">A node does not respond.</exception>
-    public async Task MoveSlotAsync(
-        int slot,
-        RedisNode from,
-        RedisNode to,
-        CancellationToken cancellationToken,
-        int? keys = null)
+    /// <exception cref="TimeoutException">The two primaries do not reach each other. The move is unfinished.</exception>
+    public async Task MoveSlotAsync(int slot, RedisNode from, RedisNode to, CancellationToken cancellationToken)
     {
         await using var source = LinkTo(from, s_migrateTimeout);
         await using var target = LinkTo(to);
-        var sourceId = (await source.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!;
-        var targetId = (await target.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!;
-        await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "IMPORTING", sourceId);
-        await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "MIGRATING", targetId);
+        var targetId = await BeginMoveAsync(slot, source, target, cancellationToken);
 
-        var remaining = keys ?? int.MaxValue;
-        while (true)
+        var hasKeys = true;
+        while (hasKeys)
         {
-            var count = Math.Min(remaining, KeysPerBatch);
-            var reply = await source.ExecuteAsync(cancellationToken, "CLUSTER", "GETKEYSINSLOT", slot, count);
-            if (reply is not object[] { Length: > 0 } batch)
-            {
-                break;
-            }
-
-            await MigrateAsync(source, to, batch, cancellationToken);
-            remaining -= batch.Length;
-            if (remaining <= 0)
-            {
-                return;
-            }
+            hasKeys = await TryMoveKeysAsync(slot, source, to, KeysPerBatch, cancellationToken);
         }
 
         // When the target takes over the slot, it also gets a new configuration epoch. If this epoch were not higher than the source's, the
@@ -165,6 +143,38 @@ internal sealed class RedisClusterControl(
         {
             _moveLock.Release();
         }
+    }
+
+    /// <summary>The first step of a move: marks the slot as moving on both nodes. Returns the id of the target.</summary>
+    public static async Task<object> BeginMoveAsync(
+        int slot,
+        NodeLink source,
+        NodeLink target,
+        CancellationToken cancellationToken)
+    {
+        var sourceId = (await source.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!;
+        var targetId = (await target.ExecuteAsync(cancellationToken, "CLUSTER", "MYID"))!;
+        await target.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "IMPORTING", sourceId);
+        await source.ExecuteAsync(cancellationToken, "CLUSTER", "SETSLOT", slot, "MIGRATING", targetId);
+        return targetId;
+    }
+
+    /// <summary>The second step of a move: moves one batch of keys. Returns false if the source has none left.</summary>
+    public async Task<bool> TryMoveKeysAsync(
+        int slot,
+        NodeLink source,
+        RedisNode to,
+        int maxCount,
+        CancellationToken cancellationToken)
+    {
+        var reply = await source.ExecuteAsync(cancellationToken, "CLUSTER", "GETKEYSINSLOT", slot, maxCount);
+        if (reply is not object[] { Length: > 0 } keys)
+        {
+            return false;
+        }
+
+        await MigrateAsync(source, to, keys, cancellationToken);
+        return true;
     }
 
     /// <summary>Moves several slots, up to eight at a time.</summary>
@@ -186,9 +196,9 @@ internal sealed class RedisClusterControl(
             MaxDegreeOfParallelism = MaxParallelSlots,
             CancellationToken = cancellationToken,
         };
-        await Parallel.ForEachAsync(moves, options, async (move, token) =>
+        await Parallel.ForEachAsync(moves, options, async (move, moveToken) =>
         {
-            await MoveSlotAsync(move.Slot, move.From, move.To, token);
+            await MoveSlotAsync(move.Slot, move.From, move.To, moveToken);
             var count = Interlocked.Increment(ref moved);
             if (count % SlotsPerProgressReport == 0)
             {
@@ -198,10 +208,10 @@ internal sealed class RedisClusterControl(
         return moved;
     }
 
-    protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token)
+    protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken cancellationToken)
     {
-        var server = await ReadServerAsync(link, token);
-        var replies = await link.PipelineAsync(token, ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]);
+        var server = await ReadServerAsync(link, cancellationToken);
+        var replies = await link.PipelineAsync(cancellationToken, ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]);
         return new RedisNodeReport
         {
             Reading = server,
@@ -237,7 +247,7 @@ internal sealed class RedisClusterControl(
         }
 
         var first = topology.Nodes[0];
-        if (!RolesIn(view).SequenceEqual(RolesIn(reports[first]!.Cluster!)))
+        if (!DescribeRoles(view).SequenceEqual(DescribeRoles(reports[first]!.Cluster!)))
         {
             return $"{node.Name} and {first.Name} report different roles or slots";
         }
@@ -257,26 +267,26 @@ internal sealed class RedisClusterControl(
     }
 
     /// <summary>Introduces all nodes to the first one, and waits until each node knows all others.</summary>
-    private async Task ConnectNodesAsync(ClusterView viewOfFirst, CancellationToken token)
+    private async Task ConnectNodesAsync(ClusterView viewOfFirst, CancellationToken cancellationToken)
     {
         var first = topology.Nodes[0];
         foreach (var node in topology.Nodes.Skip(1).Where(n => !Knows(viewOfFirst, n)))
         {
-            await ExecuteAsync(first, token, "CLUSTER", "MEET", node.Host, node.Port, topology.BusPortOf(node));
+            await ExecuteAsync(first, cancellationToken, "CLUSTER", "MEET", node.Host, node.Port, topology.BusPortOf(node));
         }
 
         foreach (var node in topology.Nodes)
         {
-            while (!KnowsAll(await DescribeAsync(node, token)))
+            while (!KnowsAll(await DescribeAsync(node, cancellationToken)))
             {
-                await Task.Delay(s_pollInterval, token);
+                await Task.Delay(s_pollInterval, cancellationToken);
             }
         }
     }
 
-    private async Task AttachReplicasAsync(CancellationToken token)
+    private async Task AttachReplicasAsync(CancellationToken cancellationToken)
     {
-        var view = await DescribeAsync(topology.Nodes[0], token);
+        var view = await DescribeAsync(topology.Nodes[0], cancellationToken);
         foreach (var node in topology.Nodes)
         {
             if (topology.PrimaryOf(node) is not { } initialPrimary)
@@ -291,7 +301,7 @@ internal sealed class RedisClusterControl(
             var ownsShard = primary.Slots.Count > 0 || topology.Spares.Contains(initialPrimary);
             if (isUnattached && primary.IsPrimary && ownsShard)
             {
-                await ExecuteAsync(node, token, "CLUSTER", "REPLICATE", primary.Id);
+                await ExecuteAsync(node, cancellationToken, "CLUSTER", "REPLICATE", primary.Id);
             }
         }
     }
@@ -327,11 +337,11 @@ internal sealed class RedisClusterControl(
     }
 
     /// <summary>Assigns the slots. Each primary also gets its own epoch, so that the nodes have no conflicts to resolve.</summary>
-    private async Task AssignSlotsAsync(List<ClusterView> views, CancellationToken cancellationToken)
+    private async Task AssignSlotsAsync(Dictionary<RedisNode, ClusterView> views, CancellationToken cancellationToken)
     {
         foreach (var (i, primary) in topology.Primaries.Concat(topology.Spares).Index())
         {
-            var self = views[i].Self;
+            var self = views[primary].Self;
             if (self.Epoch == 0)
             {
                 await ExecuteAsync(primary, cancellationToken, "CLUSTER", "SET-CONFIG-EPOCH", i + 1);
@@ -345,27 +355,30 @@ internal sealed class RedisClusterControl(
         }
     }
 
-    private static async Task WaitForEpochAsync(NodeLink source, NodeLink target, CancellationToken token)
+    private static async Task WaitForEpochAsync(NodeLink source, NodeLink target, CancellationToken cancellationToken)
     {
         for (var check = 0; check < MaxEpochChecks; check++)
         {
-            var knownToTarget = await ReadEpochAsync(target, "cluster_current_epoch", token);
-            if (knownToTarget >= await ReadEpochAsync(source, "cluster_my_epoch", token))
+            var knownToTarget = await ReadEpochAsync(target, "cluster_current_epoch", cancellationToken);
+            if (knownToTarget >= await ReadEpochAsync(source, "cluster_my_epoch", cancellationToken))
             {
                 return;
             }
 
-            await Task.Delay(s_pollInterval, token);
+            await Task.Delay(s_pollInterval, cancellationToken);
         }
+
+        throw new TimeoutException(
+            "The slot's new primary has not learned the epoch of the old one. Check that they reach each other, and repeat the move.");
     }
 
-    private static async Task<long> ReadEpochAsync(NodeLink node, string field, CancellationToken token)
+    private static async Task<long> ReadEpochAsync(NodeLink node, string field, CancellationToken cancellationToken)
     {
-        var info = await node.ExecuteAsync(token, "CLUSTER", "INFO");
+        var info = await node.ExecuteAsync(cancellationToken, "CLUSTER", "INFO");
         return NodeFields.OfInfo((string)info!).Number(field);
     }
 
-    private static IEnumerable<string> RolesIn(ClusterView view)
+    private static IEnumerable<string> DescribeRoles(ClusterView view)
         => view.Nodes
             .Select(n => $"{n.Id} {n.PrimaryId} {string.Join(',', n.Slots)}")
             .Order(StringComparer.Ordinal);

@@ -31,7 +31,7 @@ internal sealed class RedisClusterTopology : NodeLayout
     public IReadOnlyList<RedisNode> Spares => [.. Nodes.Skip(Options.Primaries).Take(Options.SpareShards)];
 
     /// <summary>Gets the connection string for plain StackExchange.Redis, which does not support <c>topology=cluster</c>.</summary>
-    public string PlainConnectionString => ListOf(Nodes, "", Login);
+    public string PlainConnectionString => BuildConnectionString(Nodes, "", Login);
 
     /// <summary>Creates a cluster on free ports of one host, two for each node. Does not start nodes or write files.</summary>
     /// <exception cref="ArgumentException">An option is invalid. The parameter name is the name of the option.</exception>
@@ -61,7 +61,7 @@ internal sealed class RedisClusterTopology : NodeLayout
     /// <summary>Returns a node's shard, such as <c>shard-1</c>. A node never changes its shard.</summary>
     public static string ShardOf(RedisNode node) => node.Name[..node.Name.LastIndexOf('-')];
 
-    public override string ConnectionStringFor(RedisLogin? login) => ListOf(Nodes, ",topology=cluster", login);
+    public override string ConnectionStringFor(RedisLogin? login) => BuildConnectionString(Nodes, ",topology=cluster", login);
 
     /// <summary>Returns a node's cluster bus port (<c>cluster-port</c>), to which the other nodes connect.</summary>
     public int BusPortOf(RedisNode node) => _busPorts[node];

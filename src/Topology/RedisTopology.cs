@@ -38,7 +38,7 @@ internal sealed class RedisTopology : NodeLayout
     public IReadOnlyList<string> LockNodeConnectionStrings => [.. LockNodes.Select(ConnectionStringOf)];
 
     /// <summary>Gets a single connection string that lists all lock nodes.</summary>
-    public string LockNodesConnectionString => ListOf(LockNodes, "", Login);
+    public string LockNodesConnectionString => BuildConnectionString(LockNodes, "", Login);
 
     /// <summary>Gets the password that replicas use to log in to a primary of this deployment; null if there is none.</summary>
     public string? ReplicationPassword => Options.Users?.PasswordOf(RedisRegionUsers.Replication) ?? Options.Password;
@@ -68,10 +68,10 @@ internal sealed class RedisTopology : NodeLayout
     {
         if (Sentinels.Count == 0)
         {
-            return ListOf(Servers, "", login);
+            return BuildConnectionString(Servers, "", login);
         }
 
-        return ListOf(Sentinels, $",serviceName={Options.ServiceName}", login);
+        return BuildConnectionString(Sentinels, $",serviceName={Options.ServiceName}", login);
     }
 
     public override string ConfigurationText(RedisNode node, string dataDirectory)

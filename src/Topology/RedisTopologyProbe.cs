@@ -15,10 +15,10 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
 {
     /// <summary>Returns the current primary. If it has just failed, the Sentinels may not have replaced it yet.</summary>
     /// <exception cref="InvalidOperationException">No node that responds knows the primary.</exception>
-    public async Task<RedisNode> CurrentPrimaryAsync(CancellationToken token = default)
+    public async Task<RedisNode> CurrentPrimaryAsync(CancellationToken cancellationToken = default)
     {
         var nodes = topology.Sentinels.Count > 0 ? topology.Sentinels : topology.Servers;
-        var reports = await ReportAsync(token, nodes);
+        var reports = await ReportAsync(cancellationToken, nodes);
         return PrimaryOf(reports) ?? throw new InvalidOperationException("No node that responds knows the primary.");
     }
 
@@ -87,13 +87,13 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
         return problem;
     }
 
-    protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken token)
+    protected override async Task<RedisNodeReport> ReadAsync(RedisNode node, NodeLink link, CancellationToken cancellationToken)
     {
         if (node.Role == RedisRole.Sentinel)
         {
             try
             {
-                var view = await SentinelView.ReadAsync(link, topology.Options.ServiceName, TimeProvider.System, token);
+                var view = await SentinelView.ReadAsync(link, topology.Options.ServiceName, TimeProvider.System, cancellationToken);
                 return new() { Sentinel = view };
             }
             catch (RedisServerException e) when (SentinelView.MonitorsNothing(e))
@@ -105,10 +105,10 @@ internal sealed class RedisTopologyProbe(RedisTopology topology, Func<RedisNode,
         if (node.Role == RedisRole.LockNode)
         {
             // Unlike INFO, this command fails while the node loads its data.
-            await link.ExecuteAsync(token, "PING");
+            await link.ExecuteAsync(cancellationToken, "PING");
         }
 
-        var server = await ReadServerAsync(link, token);
+        var server = await ReadServerAsync(link, cancellationToken);
         return new RedisNodeReport
         {
             Reading = server,

@@ -161,7 +161,7 @@ internal sealed class ClusterFaultInjector(ShopUnderTest shop) : FaultInjector(s
             return;
         }
         actions.Target($"slot {slot} from {from.Name} to {to.Name}");
-        await Cluster.Control.MoveSlotAsync(slot, from, to, actions.CancellationToken, keys: 1);
+        await Cluster.MoveSlotPartlyAsync(slot, from, to, actions.CancellationToken);
         await actions.LastAsync();
         await Cluster.MoveSlotAsync(slot, from, to, actions.CancellationToken);
     }

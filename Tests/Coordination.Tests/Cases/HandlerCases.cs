@@ -46,7 +46,7 @@ public abstract class HandlerCases(IRedisFixture redis) : HandlerTestBase(redis)
     }
 
     [Fact]
-    public async Task Intermediate_and_final_handler_writes_take_effect_once_in_any_partition()
+    public async Task Retried_handler_applies_each_write_once_even_in_different_partitions()
     {
         ConcurrentQueue<bool> commits = [];
         await using var host = await StartAsync(new Script(async (_, _, context) =>

@@ -29,7 +29,7 @@ public abstract class HandlerTimingCases(IRedisFixture redis) : HandlerTestBase(
     }
 
     [Fact]
-    public async Task Old_instance_leaves_events_of_a_new_type_in_the_stream_for_newer_instances()
+    public async Task Old_service_version_leaves_events_of_a_new_type_for_the_newer_version()
     {
         ConcurrentQueue<string> handled = [];
         var script = new Script((_, _, context) => Task.Run(() => handled.Enqueue($"{context.Group} credited")))

@@ -190,7 +190,7 @@ public abstract class TransactionCases(IRedisFixture redis) : TransactionTestBas
     }
 
     [Fact]
-    public async Task Finished_transaction_does_not_wait_for_a_slow_one_queued_behind_it()
+    public async Task Transaction_commits_while_the_next_transaction_for_its_lock_is_still_running()
     {
         await using var host = await StartAsync();
         var held = await host.Leases.AcquireAsync(_name, s_long);

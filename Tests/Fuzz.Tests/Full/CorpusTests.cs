@@ -15,6 +15,6 @@ public sealed class CorpusTests
 
     [Theory]
     [MemberData(nameof(Inputs))]
-    public void Each_corpus_input_is_parsed_or_rejected_as_documented(string target, string file)
+    public void No_saved_fuzz_input_causes_an_undocumented_exception(string target, string file)
         => FuzzTargets.Of(target).Read(File.ReadAllBytes(Path.Combine(AppContext.BaseDirectory, "Corpus", target, file)));
 }

@@ -97,7 +97,7 @@ public sealed class RegionTests(SharedRegions shared) : IClassFixture<SharedRegi
     [Theory]
     [InlineData("held", false)]
     [InlineData("handed over", true)]
-    public async Task Interrupted_region_switch_is_either_rolled_back_or_completed(
+    public async Task Interrupted_region_switch_is_never_left_half_done(
         string step, bool isCompleted)
     {
         var (active, standby) = await shared.ReadyAsync();

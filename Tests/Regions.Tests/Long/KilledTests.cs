@@ -21,7 +21,7 @@ public sealed class KilledTests : IAsyncLifetime
     public async Task DisposeAsync() => await Regions.DisposeAsync();
 
     [Fact]
-    public async Task Region_switch_is_rolled_back_or_completed_after_its_process_is_killed()
+    public async Task Region_switch_is_not_left_half_done_when_its_process_is_killed()
     {
         await Regions.StartAgentAsync(TwoRegions.A);
         await Regions.StartAgentAsync(TwoRegions.B);

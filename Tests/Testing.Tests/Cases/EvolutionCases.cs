@@ -56,7 +56,7 @@ public abstract class EvolutionCases : TestHosts
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
-    public async Task Old_code_preserves_unknown_nested_properties_or_refuses_to_write(int seed)
+    public async Task Old_code_never_loses_nested_record_properties_that_it_does_not_know(int seed)
     {
         var random = new Random(seed);
         var old = await StoreAsync(redis => redis.Record<Person<Address>>(record => record.Name("person")));

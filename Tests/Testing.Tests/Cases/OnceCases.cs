@@ -37,10 +37,10 @@ public abstract class OnceCases : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Each_write_of_a_randomly_generated_handler_happens_once_or_throws() => AssertNone(await RunEventsAsync());
+    public async Task Randomly_generated_handler_never_silently_loses_or_repeats_a_write() => AssertNone(await RunEventsAsync());
 
     [Fact]
-    public async Task Each_write_of_a_randomly_generated_endpoint_happens_once_or_throws() => AssertNone(await RunRequestsAsync());
+    public async Task Randomly_generated_endpoint_never_silently_loses_or_repeats_a_write() => AssertNone(await RunRequestsAsync());
 
     protected abstract void Connect(WebApplicationBuilder builder);
 

@@ -11,7 +11,7 @@ namespace AspireRedis.Testing.Tests.Cases;
 public abstract class RecordCases : TestHosts
 {
     [Fact]
-    public async Task Old_instance_keeps_a_property_that_it_does_not_know()
+    public async Task Old_code_keeps_a_record_property_that_it_does_not_know()
     {
         var old = await StoreAsync();
         var current = await StoreAsync<Freezable>();
@@ -27,7 +27,7 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
-    public async Task Old_instance_preserves_unknown_properties_of_list_items_or_writes_nothing()
+    public async Task Old_code_cannot_change_a_list_whose_items_have_properties_unknown_to_it()
     {
         var old = await StoreAsync<Basket<Account>>();
         var current = await StoreAsync<Basket<Freezable>>();

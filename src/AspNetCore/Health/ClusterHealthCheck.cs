@@ -42,7 +42,7 @@ internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeployment
 
         if (unavailable.Count > 0)
         {
-            return HealthCheckResult.Degraded($"{Names(unavailable)}: no response.", data: data);
+            return HealthCheckResult.Degraded($"{FormatShards(unavailable)}: no response.", data: data);
         }
 
         if (deployment.MovingSlots is [_, ..] moving)
@@ -55,7 +55,7 @@ internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeployment
 
         if (withoutReplica.Count > 0)
         {
-            return HealthCheckResult.Degraded($"{Names(withoutReplica)}: no replica.", data: data);
+            return HealthCheckResult.Degraded($"{FormatShards(withoutReplica)}: no replica.", data: data);
         }
 
         return HealthCheckResult.Healthy($"All {shards.Count} shards in the cluster have a primary and a replica.", data);
@@ -66,5 +66,5 @@ internal sealed class ClusterHealthCheck(RedisDeployment deployment, IDeployment
             ? $"{status.Primary}, {status.Replicas.Count(r => r.IsInSync)} replicas, slots {shard.Slots}"
             : $"no response, slots {shard.Slots}";
 
-    private static string Names(List<ShardStatus> shards) => $"Shard {string.Join(", ", shards.Select(s => s.Number))}";
+    private static string FormatShards(List<ShardStatus> shards) => $"Shard {string.Join(", ", shards.Select(s => s.Number))}";
 }

@@ -43,7 +43,7 @@ internal sealed class ConsumerHealthCheck(
             {
                 var status = await query.ConfigureAwait(false);
                 data[$"{group} of {stream}"] = Describe(status);
-                problems.AddRange(ProblemsOf(stream, group, status));
+                problems.AddRange(FindProblems(stream, group, status));
             }
             catch (Exception e)
                 when (e.IsRedisError() || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
@@ -58,7 +58,7 @@ internal sealed class ConsumerHealthCheck(
             : HealthCheckResult.Degraded(string.Join(' ', problems), data: data);
     }
 
-    private IEnumerable<string> ProblemsOf(string stream, string group, ConsumerGroupStatus? status)
+    private IEnumerable<string> FindProblems(string stream, string group, ConsumerGroupStatus? status)
     {
         if (status is { IsPaused: true })
         {
@@ -72,12 +72,12 @@ internal sealed class ConsumerHealthCheck(
 
         if (status?.OldestPendingAge > options.Value.MaxPendingAge)
         {
-            yield return $"Group {group} of {stream} has had a pending entry for {Seconds(status.OldestPendingAge)}.";
+            yield return $"Group {group} of {stream} has had a pending entry for {FormatSeconds(status.OldestPendingAge)}.";
         }
 
         if (status?.SilentFor > options.Value.MaxSilence)
         {
-            yield return $"No consumer of group {group} of {stream} has read entries for {Seconds(status.SilentFor)}.";
+            yield return $"No consumer of group {group} of {stream} has read entries for {FormatSeconds(status.SilentFor)}.";
         }
 
         if (status?.DeadLetters > options.Value.MaxDeadLetters)
@@ -94,9 +94,9 @@ internal sealed class ConsumerHealthCheck(
         }
 
         var lag = status.Lag?.ToString(CultureInfo.InvariantCulture) ?? "unknown";
-        return $"lag {lag}, pending {status.Pending}, oldest pending {Seconds(status.OldestPendingAge)}, "
+        return $"lag {lag}, pending {status.Pending}, oldest pending {FormatSeconds(status.OldestPendingAge)}, "
             + $"dead letters in the stream {status.DeadLetters}";
     }
 
-    private static string Seconds(TimeSpan? age) => age is null ? "none" : $"{age.Value.TotalSeconds:0} s";
+    private static string FormatSeconds(TimeSpan? age) => age is null ? "none" : $"{age.Value.TotalSeconds:0} s";
 }

@@ -52,7 +52,7 @@ internal sealed class ServerHealthCheck(
             : HealthCheckResult.Degraded(string.Join(' ', problems), data: data);
     }
 
-    private IEnumerable<string> ProblemsOf(ServerReading reading)
+    private IEnumerable<string> FindProblems(ServerReading reading)
     {
         var age = clock.GetUtcNow() - reading.At;
         if (age > s_maxReadingAge)

@@ -86,13 +86,13 @@ public static class OperatorPageExtensions
 
     private static void MapQueries(RouteGroupBuilder page, PageGate gate, PageQueries queries, string? policy)
     {
-        Map("overview", OverviewAsync);
-        Map("events", queries.EventsAsync);
-        Map("dead-letters", queries.DeadLettersAsync);
-        Map("records", queries.RecordsAsync);
-        Map("jobs", queries.JobsAsync);
-        Map("locks", queries.LocksAsync);
-        Map("servers", queries.ServersAsync);
+        Map("overview", GetOverviewAsync);
+        Map("events", queries.GetEventsAsync);
+        Map("dead-letters", queries.GetDeadLettersAsync);
+        Map("records", queries.GetRecordsAsync);
+        Map("jobs", queries.GetJobsAsync);
+        Map("locks", queries.GetLocksAsync);
+        Map("servers", queries.GetServersAsync);
 
         void Map(string name, Func<HttpContext, Task<object>> readAsync)
         {
@@ -100,27 +100,55 @@ public static class OperatorPageExtensions
             endpoint.ApplyPolicy(policy);
         }
 
-        async Task<object> OverviewAsync(HttpContext context)
+        async Task<object> GetOverviewAsync(HttpContext context)
         {
             var mayAct = await gate.MayActAsync(context).ConfigureAwait(false);
-            return await queries.OverviewAsync(mayAct, context).ConfigureAwait(false);
+            return await queries.GetOverviewAsync(mayAct, context).ConfigureAwait(false);
         }
     }
 
     private static void MapActions(RouteGroupBuilder page, PageGate gate, PageActions actions, string? policy)
     {
-        Map<GroupRequest>("groups", actions.ChangeGroupAsync);
-        Map<KeyRequest>("keys", actions.ChangeKeyAsync);
-        Map<DeadLetterRequest>("dead-letters", actions.ChangeDeadLettersAsync);
-        Map<RetryRequest>("events", actions.RetryAsync);
-        Map<TimerRequest>("timers", actions.ChangeTimerAsync);
-        Map<JobRequest>("jobs", actions.ChangeJobAsync);
-        Map<ServiceRequest>("services", actions.ForgetServiceAsync);
-
-        void Map<T>(string name, Func<string, T, CancellationToken, Task<object>> changeAsync)
-            where T : class
+        Map("groups", new()
         {
-            var endpoint = page.MapPost($"/api/{name}/{{action}}", context => gate.ActAsync(context, changeAsync));
+            ["pause"] = Handle<GroupRequest>(actions.PauseGroupAsync),
+            ["resume"] = Handle<GroupRequest>(actions.ResumeGroupAsync),
+        });
+        Map("keys", new()
+        {
+            ["pause"] = Handle<KeyRequest>(actions.PauseKeyAsync),
+            ["resume"] = Handle<KeyRequest>(actions.ResumeKeyAsync),
+            ["delete"] = Handle<KeyRequest>(actions.DeleteBacklogAsync),
+        });
+        Map("dead-letters", new()
+        {
+            ["requeue"] = Handle<RequeueRequest>(actions.RequeueDeadLetterAsync),
+            ["delete"] = Handle<DeadLetterRequest>(actions.DeleteDeadLetterAsync),
+            ["requeue-all"] = gate.CreateHandler<DeadLetterBatchRequest, DeadLetterBatch>(actions.RequeueDeadLettersAsync),
+            ["delete-all"] = gate.CreateHandler<DeadLetterBatchRequest, DeadLetterBatch>(actions.DeleteDeadLettersAsync),
+        });
+        Map("timers", new()
+        {
+            ["run"] = Handle<TimerRequest>(actions.RunTimerAsync),
+            ["cancel"] = Handle<TimerRequest>(actions.CancelTimerAsync),
+        });
+        Map("jobs", new()
+        {
+            ["run"] = Handle<JobRequest>(actions.RunJobAsync),
+            ["cancel"] = Handle<JobRequest>(actions.CancelJobAsync),
+            ["pause"] = Handle<JobRequest>(actions.PauseJobAsync),
+            ["resume"] = Handle<JobRequest>(actions.ResumeJobAsync),
+        });
+        Map("events", new() { ["retry"] = Handle<RetryRequest>(actions.RetryAsync) });
+        Map("services", new() { ["forget"] = Handle<ServiceRequest>(actions.ForgetServiceAsync) });
+
+        RequestDelegate Handle<TRequest>(Func<TRequest, CancellationToken, Task<ChangeCount>> actAsync)
+            where TRequest : class
+            => gate.CreateHandler(actAsync);
+
+        void Map(string name, Dictionary<string, RequestDelegate> handlers)
+        {
+            var endpoint = page.MapPost($"/api/{name}/{{action}}", context => gate.DispatchAsync(context, handlers));
             endpoint.ApplyPolicy(policy);
         }
     }

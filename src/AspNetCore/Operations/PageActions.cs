@@ -16,18 +16,34 @@ internal sealed record JobRequest(string Name, string? Argument = null, DateTime
 
 internal sealed record ServiceRequest(string Name);
 
-/// <summary>
-/// Selects one dead letter by its id or, for the actions that end with <c>-all</c>, by a group, a search and a limit.
-/// </summary>
-internal sealed record DeadLetterRequest(
+internal sealed record DeadLetterRequest(string Stream, string Id);
+
+/// <param name="Stream">The stream of the dead letter.</param>
+/// <param name="Id">The id of the dead letter.</param>
+/// <param name="Changes">New values for fields of the event.</param>
+/// <param name="IsConfirmed">true if the operator has accepted the warning about named writes.</param>
+internal sealed record RequeueRequest(
     string Stream,
-    string? Id = null,
+    string Id,
     IReadOnlyDictionary<string, string?>? Changes = null,
+    bool IsConfirmed = false);
+
+/// <param name="Stream">The stream of the dead letters.</param>
+/// <param name="Group">The consumer group; null for all groups.</param>
+/// <param name="Search">The operator's search text; null for all dead letters.</param>
+/// <param name="Cursor">The cursor that the previous batch returned.</param>
+/// <param name="Until">
+/// The id of the newest dead letter in each partition when the operator counted them. Later ones are not selected.
+/// </param>
+internal sealed record DeadLetterBatchRequest(
+    string Stream,
     string? Group = null,
     string? Search = null,
     string? Cursor = null,
-    bool IsConfirmed = false,
     string[]? Until = null);
+
+/// <summary>The response to an action: the number of items that it changed.</summary>
+internal sealed record ChangeCount(long Count);
 
 /// <summary>
 /// Makes the changes that operators request. Repeating a request is safe, except that it can run a job again.
@@ -38,43 +54,56 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
 
     private readonly FieldMask _mask = new(options.HiddenFields);
 
-    public async Task<object> ChangeGroupAsync(string action, GroupRequest request, CancellationToken cancellationToken)
+    public async Task<ChangeCount> PauseGroupAsync(GroupRequest request, CancellationToken cancellationToken)
     {
-        EnsureKnownAction(action, "pause", "resume");
         var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var stream = scope.KnownStream(request.Stream);
-
-        var exists = action == "pause"
-            ? await scope.Groups.PauseAsync(stream, request.Group, cancellationToken).ConfigureAwait(false)
-            : await scope.Groups.ResumeAsync(stream, request.Group, cancellationToken).ConfigureAwait(false);
-        return OneOrNotFound(exists, $"The stream '{stream}' has no group '{request.Group}'.");
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.Groups.PauseAsync(stream, request.Group, cancellationToken).ConfigureAwait(false);
+        return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<object> ChangeKeyAsync(string action, KeyRequest request, CancellationToken cancellationToken)
+    public async Task<ChangeCount> ResumeGroupAsync(GroupRequest request, CancellationToken cancellationToken)
     {
-        EnsureKnownAction(action, "pause", "resume", "delete");
         var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var stream = scope.KnownStream(request.Stream);
-        if (action == "delete")
-        {
-            var count = await scope.Groups
-                .DeleteBacklogAsync(stream, request.Group, request.Key, cancellationToken)
-                .ConfigureAwait(false);
-            return new { Count = count };
-        }
-
-        var change = action == "pause"
-            ? scope.Groups.PauseKeyAsync(stream, request.Group, request.Key, cancellationToken)
-            : scope.Groups.ResumeKeyAsync(stream, request.Group, request.Key, cancellationToken);
-        var exists = await change.ConfigureAwait(false);
-        return OneOrNotFound(exists, $"The stream '{stream}' has no group '{request.Group}'.");
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.Groups.ResumeAsync(stream, request.Group, cancellationToken).ConfigureAwait(false);
+        return RequireGroup(exists, stream, request.Group);
     }
 
-    public async Task<object> RetryAsync(string action, RetryRequest request, CancellationToken cancellationToken)
+    public async Task<ChangeCount> PauseKeyAsync(KeyRequest request, CancellationToken cancellationToken)
     {
-        EnsureKnownAction(action, "retry");
         var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var stream = scope.KnownStream(request.Stream);
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.Groups
+            .PauseKeyAsync(stream, request.Group, request.Key, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireGroup(exists, stream, request.Group);
+    }
+
+    public async Task<ChangeCount> ResumeKeyAsync(KeyRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.Groups
+            .ResumeKeyAsync(stream, request.Group, request.Key, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireGroup(exists, stream, request.Group);
+    }
+
+    public async Task<ChangeCount> DeleteBacklogAsync(KeyRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        var count = await scope.Groups
+            .DeleteBacklogAsync(stream, request.Group, request.Key, cancellationToken)
+            .ConfigureAwait(false);
+        return new ChangeCount(count);
+    }
+
+    public async Task<ChangeCount> RetryAsync(RetryRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
         var notFound = $"The event is no longer pending in the group '{request.Group}'.";
 
         var location = await scope.DeadLetters.LocateAsync(stream, request.Id, cancellationToken).ConfigureAwait(false);
@@ -86,37 +115,49 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
         var isPending = await scope.Browser
             .RetryAsync(entry.Part, request.Group, entry.EntryId, cancellationToken)
             .ConfigureAwait(false);
-        return OneOrNotFound(isPending, notFound);
+        return RequireFound(isPending, notFound);
     }
 
-    public async Task<object> ChangeTimerAsync(string action, TimerRequest request, CancellationToken cancellationToken)
-    {
-        EnsureKnownAction(action, "run", "cancel");
-        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var stream = scope.KnownStream(request.Stream);
+    public Task<ChangeCount> RunTimerAsync(TimerRequest request, CancellationToken cancellationToken)
+        => ChangeTimerAsync(request, cancel: false, cancellationToken);
 
-        var exists = await scope.Groups
-            .ChangeTimerAsync(stream, request.Id, request.EventId, cancel: action == "cancel", cancellationToken)
+    public Task<ChangeCount> CancelTimerAsync(TimerRequest request, CancellationToken cancellationToken)
+        => ChangeTimerAsync(request, cancel: true, cancellationToken);
+
+    public async Task<ChangeCount> RunJobAsync(JobRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var exists = await scope.Jobs
+            .RunNowAsync(request.Name, request.Argument, cancellationToken)
             .ConfigureAwait(false);
-        return OneOrNotFound(exists, "The timer has already fired, or it was cancelled or replaced.");
+        return RequireJob(exists, request);
     }
 
-    public async Task<object> ChangeJobAsync(string action, JobRequest request, CancellationToken cancellationToken)
+    public async Task<ChangeCount> PauseJobAsync(JobRequest request, CancellationToken cancellationToken)
     {
         var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var jobs = scope.Jobs;
-        var change = action switch
-        {
-            "run" => jobs.RunNowAsync(request.Name, request.Argument, cancellationToken),
-            "cancel" => jobs.ChangeAsync(request.Name, request.Argument, Cancel, cancellationToken),
-            "pause" => jobs.PauseAsync(request.Name, request.Argument, cancellationToken),
-            "resume" => jobs.ResumeAsync(request.Name, request.Argument, cancellationToken),
-            _ => throw PageProblem.NotFound("The action must be run, cancel, pause or resume."),
-        };
+        var exists = await scope.Jobs
+            .PauseAsync(request.Name, request.Argument, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireJob(exists, request);
+    }
 
-        var exists = await change.ConfigureAwait(false);
-        var id = RecurringJobState.IdOf(request.Name, request.Argument);
-        return OneOrNotFound(exists, $"No service has reported a recurring job '{id}'.");
+    public async Task<ChangeCount> ResumeJobAsync(JobRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var exists = await scope.Jobs
+            .ResumeAsync(request.Name, request.Argument, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireJob(exists, request);
+    }
+
+    public async Task<ChangeCount> CancelJobAsync(JobRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var exists = await scope.Jobs
+            .ChangeAsync(request.Name, request.Argument, Cancel, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireJob(exists, request);
 
         void Cancel(RecurringJobState state, DateTimeOffset now)
         {
@@ -129,70 +170,77 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
         }
     }
 
-    public async Task<object> ForgetServiceAsync(
-        string action,
-        ServiceRequest request,
-        CancellationToken cancellationToken)
+    public async Task<ChangeCount> ForgetServiceAsync(ServiceRequest request, CancellationToken cancellationToken)
     {
-        EnsureKnownAction(action, "forget");
         var count = await root.Value.Reporter.ForgetAsync(request.Name, cancellationToken).ConfigureAwait(false);
-        return OneOrNotFound(count > 0, $"The service '{request.Name}' has no stopped instance.");
+        return RequireFound(count > 0, $"The service '{request.Name}' has no stopped instance.");
     }
 
-    public async Task<object> ChangeDeadLettersAsync(
-        string action,
-        DeadLetterRequest request,
+    public async Task<ChangeCount> RequeueDeadLetterAsync(RequeueRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await TryRequeueAsync(scope.DeadLetters, request, cancellationToken).ConfigureAwait(false);
+        return RequireDeadLetter(exists, stream, request.Id);
+    }
+
+    public async Task<ChangeCount> DeleteDeadLetterAsync(DeadLetterRequest request, CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.DeadLetters.DeleteAsync(stream, request.Id, cancellationToken).ConfigureAwait(false);
+        return RequireDeadLetter(exists, stream, request.Id);
+    }
+
+    public async Task<DeadLetterBatch> RequeueDeadLettersAsync(
+        DeadLetterBatchRequest request,
         CancellationToken cancellationToken)
     {
         var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
-        var letters = scope.DeadLetters;
-        var stream = scope.KnownStream(request.Stream);
-        var notFound = $"The stream '{stream}' has no dead letter '{request.Id}'. "
-            + "Someone may have requeued or deleted it.";
+        var stream = scope.RequireStream(request.Stream);
+        return await scope.DeadLetters
+            .RequeueAllAsync(stream, CreateFilter(request), request.Cursor, MaxBatch, cancellationToken)
+            .ConfigureAwait(false);
+    }
 
-        switch (action)
-        {
-            case "requeue" when request is { Id: { } id, Group: null, Search: null }:
-                var isRequeued = await RequeueAsync(letters, id, request, cancellationToken).ConfigureAwait(false);
-                return OneOrNotFound(isRequeued, notFound);
-
-            case "delete" when request is { Id: { } id, Group: null, Search: null, Changes: null }:
-                var isDeleted = await letters.DeleteAsync(stream, id, cancellationToken).ConfigureAwait(false);
-                return OneOrNotFound(isDeleted, notFound);
-
-            case "requeue-all" when request is { Id: null, Changes: null }:
-                return await letters
-                    .RequeueAllAsync(stream, FilterOf(request), request.Cursor, MaxBatch, cancellationToken)
-                    .ConfigureAwait(false);
-
-            case "delete-all" when request is { Id: null, Changes: null }:
-                return await letters
-                    .DeleteAllAsync(stream, FilterOf(request), request.Cursor, MaxBatch, cancellationToken)
-                    .ConfigureAwait(false);
-
-            default:
-                throw new ArgumentException(
-                    "Use requeue or delete with an 'id', or requeue-all or delete-all without one.");
-        }
+    public async Task<DeadLetterBatch> DeleteDeadLettersAsync(
+        DeadLetterBatchRequest request,
+        CancellationToken cancellationToken)
+    {
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        return await scope.DeadLetters
+            .DeleteAllAsync(stream, CreateFilter(request), request.Cursor, MaxBatch, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Returns the response to an action on one item, or throws if the item does not exist.</summary>
-    private static object OneOrNotFound(bool exists, string notFoundMessage)
-    {
-        if (!exists)
-        {
-            throw PageProblem.NotFound(notFoundMessage);
-        }
+    private static ChangeCount RequireFound(bool exists, string notFoundMessage)
+        => exists ? new ChangeCount(1) : throw PageProblem.NotFound(notFoundMessage);
 
-        return new { Count = 1 };
+    private static ChangeCount RequireGroup(bool exists, string stream, string group)
+        => RequireFound(exists, $"The stream '{stream}' has no group '{group}'.");
+
+    private static ChangeCount RequireDeadLetter(bool exists, string stream, string id)
+        => RequireFound(exists, $"The stream '{stream}' has no dead letter '{id}'. Someone may have requeued or deleted it.");
+
+    private static ChangeCount RequireJob(bool exists, JobRequest request)
+    {
+        var id = RecurringJobState.IdOf(request.Name, request.Argument);
+        return RequireFound(exists, $"No service has reported a recurring job '{id}'.");
     }
 
-    private static void EnsureKnownAction(string action, params string[] known)
+    private async Task<ChangeCount> ChangeTimerAsync(
+        TimerRequest request,
+        bool cancel,
+        CancellationToken cancellationToken)
     {
-        if (!known.Contains(action))
-        {
-            throw PageProblem.NotFound($"The action must be {string.Join(" or ", known)}.");
-        }
+        var scope = await ReadScopeAsync(cancellationToken).ConfigureAwait(false);
+        var stream = scope.RequireStream(request.Stream);
+        var exists = await scope.Groups
+            .ChangeTimerAsync(stream, request.Id, request.EventId, cancel, cancellationToken)
+            .ConfigureAwait(false);
+        return RequireFound(exists, "The timer has already fired, or it was cancelled or replaced.");
     }
 
     private Task<PageScope> ReadScopeAsync(CancellationToken cancellationToken)
@@ -200,20 +248,20 @@ internal sealed class PageActions(Lazy<DeploymentRoot> root, OperatorPageOptions
         return PageScope.ReadAsync(root.Value, cancellationToken);
     }
 
-    private DeadLetterFilter FilterOf(DeadLetterRequest request) => new()
+    private DeadLetterFilter CreateFilter(DeadLetterBatchRequest request) => new()
     {
         Groups = request.Group is null ? [] : [request.Group],
         Search = letter => _mask.Matches(StoredEvent.Of(letter), request.Search),
         Until = request.Until,
     };
 
-    private async Task<bool> RequeueAsync(
+    private async Task<bool> TryRequeueAsync(
         RedisDeadLetters letters,
-        string id,
-        DeadLetterRequest request,
+        RequeueRequest request,
         CancellationToken cancellationToken)
     {
         var stream = request.Stream;
+        var id = request.Id;
         if (request.Changes is not { } changes)
         {
             return await letters.RequeueAsync(stream, id, cancellationToken).ConfigureAwait(false) is not null;

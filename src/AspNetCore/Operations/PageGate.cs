@@ -42,7 +42,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
 
     private readonly ILogger _audit = loggers.CreateLogger("AspireRedis.Audit");
 
-    public static string? NameOf(ClaimsPrincipal user)
+    public static string? GetUserName(ClaimsPrincipal user)
     {
         return user.Identity?.Name
             ?? user.FindFirstValue(ClaimTypes.NameIdentifier)
@@ -79,10 +79,26 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         });
     }
 
-    public Task ActAsync<T>(HttpContext context, Func<string, T, CancellationToken, Task<object>> changeAsync)
-        where T : class
+    /// <summary>Passes a request to the handler of the action that its route names.</summary>
+    public Task DispatchAsync(HttpContext context, Dictionary<string, RequestDelegate> handlers)
     {
-        return RespondAsync(context, () => RunActionAsync(context, changeAsync));
+        var action = (string)context.Request.RouteValues["action"]!;
+        if (handlers.TryGetValue(action, out var handler))
+        {
+            return handler(context);
+        }
+
+        return RespondAsync(context, async () =>
+        {
+            await EnsureMayActAsync(context).ConfigureAwait(false);
+            throw PageProblem.NotFound($"The action must be {string.Join(" or ", handlers.Keys)}.");
+        });
+    }
+
+    public RequestDelegate CreateHandler<TRequest, TResult>(Func<TRequest, CancellationToken, Task<TResult>> actAsync)
+        where TRequest : class
+    {
+        return context => RespondAsync(context, () => RunActionAsync(context, actAsync));
     }
 
     private static IResult FindFile(HttpRequest request)
@@ -120,7 +136,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         }
         catch (Exception e) when (IsClientError(e) || IsRedisProblem(e))
         {
-            result = Results.Problem(e.Message, statusCode: StatusOf(e));
+            result = Results.Problem(e.Message, statusCode: GetStatusCode(e));
         }
 
         await result.ExecuteAsync(context).ConfigureAwait(false);
@@ -128,7 +144,7 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
 
     private static bool IsClientError(Exception e) => e is PageProblem or ArgumentException or JsonException;
 
-    private static int StatusOf(Exception e) => e switch
+    private static int GetStatusCode(Exception e) => e switch
     {
         PageProblem problem => problem.Status,
         ArgumentException or JsonException => StatusCodes.Status400BadRequest,
@@ -178,32 +194,31 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
         }
     }
 
-    private async Task<IResult> RunActionAsync<T>(
+    private async Task<IResult> RunActionAsync<TRequest, TResult>(
         HttpContext context,
-        Func<string, T, CancellationToken, Task<object>> changeAsync)
-        where T : class
+        Func<TRequest, CancellationToken, Task<TResult>> actAsync)
+        where TRequest : class
     {
-        var action = (string)context.Request.RouteValues["action"]!;
         var outcome = "unknown";
-        T? request = null;
+        TRequest? request = null;
         try
         {
             await EnsureMayActAsync(context).ConfigureAwait(false);
             request = await JsonSerializer
-                .DeserializeAsync<T>(context.Request.Body, s_json, context.RequestAborted)
+                .DeserializeAsync<TRequest>(context.Request.Body, s_json, context.RequestAborted)
                 .ConfigureAwait(false);
             if (request is null)
             {
                 throw new ArgumentException("The request body must be a JSON object.");
             }
 
-            var result = await changeAsync(action, request, context.RequestAborted).ConfigureAwait(false);
+            var result = await actAsync(request, context.RequestAborted).ConfigureAwait(false);
             outcome = JsonSerializer.Serialize(result, s_json);
             return Results.Json(result, s_json);
         }
         catch (Exception e) when (IsClientError(e))
         {
-            outcome = $"refused with status {StatusOf(e)}";
+            outcome = $"refused with status {GetStatusCode(e)}";
             throw;
         }
         finally
@@ -215,14 +230,14 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
     private void LogAction(HttpContext context, object? request, string outcome)
     {
         // New values of fields may be secrets.
-        if (request is DeadLetterRequest { Changes: { } changes } edit)
+        if (request is RequeueRequest { Changes: { } changes } edit)
         {
             var redacted = changes.ToDictionary(change => change.Key, string? (_) => FieldMask.Hidden);
             request = edit with { Changes = redacted };
         }
 
         // No value contains a line break, so a name cannot forge a log entry.
-        var user = NameOf(context.User)?.ReplaceLineEndings(" ") ?? "A user without a name";
+        var user = GetUserName(context.User)?.ReplaceLineEndings(" ") ?? "A user without a name";
         _audit.LogInformation(
             "{User} from {Address} requested {Action} with {Request}. Outcome: {Outcome}.",
             user,

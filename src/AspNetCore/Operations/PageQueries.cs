@@ -23,9 +23,9 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
 
     private RedisDeployment Deployment => root.Value.Redis.Deployment;
 
-    public async Task<object> OverviewAsync(bool mayAct, HttpContext context)
+    public async Task<object> GetOverviewAsync(bool mayAct, HttpContext context)
     {
-        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
         var queries = scope.Events.Streams
             .OrderBy(stream => stream.Name, StringComparer.Ordinal)
             .Select(stream => DescribeStreamAsync(scope, stream.Name, context.RequestAborted));
@@ -34,7 +34,7 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         return new
         {
             Application = scope.Instances[0].Service,
-            User = PageGate.NameOf(context.User),
+            User = PageGate.GetUserName(context.User),
             MayAct = mayAct,
             options.TraceUrl,
             scope.Instances,
@@ -43,9 +43,9 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         };
     }
 
-    public async Task<object> EventsAsync(HttpContext context)
+    public async Task<object> GetEventsAsync(HttpContext context)
     {
-        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
         var query = ParseEventQuery(scope, context.Request.Query);
         string? search = context.Request.Query["search"];
 
@@ -60,7 +60,7 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
             examinedLength += stored?.Fields.Values.Sum(value => value.Length) ?? 0;
             if (stored is not null && Matches(stored, search, query.Id))
             {
-                items.Add(ViewOf(stored, cursor));
+                items.Add(CreateView(stored, cursor));
             }
 
             if (examined == MaxExamined || examinedLength > MaxExaminedLength || items.Count == MaxEvents)
@@ -76,10 +76,10 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
     /// <summary>
     /// Returns the number of a stream's dead letters, and the <c>until</c> that limits an action to these dead letters.
     /// </summary>
-    public async Task<object> DeadLettersAsync(HttpContext context)
+    public async Task<object> GetDeadLettersAsync(HttpContext context)
     {
-        var scope = await ScopeAsync(context).ConfigureAwait(false);
-        var stream = scope.KnownStream(context.Request.Query["stream"]);
+        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
+        var stream = scope.RequireStream(context.Request.Query["stream"]);
 
         // Counting comes second, so that the action never affects more dead letters than the operator has confirmed.
         var until = await scope.DeadLetters.NewestAsync(stream, context.RequestAborted).ConfigureAwait(false);
@@ -88,7 +88,7 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
     }
 
     /// <summary>Returns the records with an id, of the types that the application has allowed.</summary>
-    public async Task<object> RecordsAsync(HttpContext context)
+    public async Task<object> GetRecordsAsync(HttpContext context)
     {
         string? id = context.Request.Query["id"];
         ArgumentException.ThrowIfNullOrEmpty(id);
@@ -98,9 +98,9 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         return new { Items = records.OfType<object>() };
     }
 
-    public async Task<object> JobsAsync(HttpContext context)
+    public async Task<object> GetJobsAsync(HttpContext context)
     {
-        var scope = await ScopeAsync(context).ConfigureAwait(false);
+        var scope = await ReadScopeAsync(context).ConfigureAwait(false);
         string name = context.Request.Query["name"]!;
         string? cursor = context.Request.Query["cursor"];
 
@@ -108,13 +108,13 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         return jobs ?? throw PageProblem.NotFound($"No service has reported a recurring job '{name}'.");
     }
 
-    public async Task<object> LocksAsync(HttpContext context)
+    public async Task<object> GetLocksAsync(HttpContext context)
     {
         var finder = new LeaseFinder(Deployment);
         return await finder.FindAsync(context.Request.Query["cursor"], context.RequestAborted).ConfigureAwait(false);
     }
 
-    public async Task<object> ServersAsync(HttpContext context)
+    public async Task<object> GetServersAsync(HttpContext context)
     {
         var inspector = root.Value.Backend.Inspector;
         var shards = await inspector.DescribeShardsAsync(context.RequestAborted).ConfigureAwait(false);
@@ -134,7 +134,7 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
     private static EventQuery ParseEventQuery(PageScope scope, IQueryCollection parameters)
     {
         var state = ParseState(parameters["state"]);
-        var stream = scope.KnownStream(parameters["stream"]);
+        var stream = scope.RequireStream(parameters["stream"]);
         var isSingle = parameters["single"] == "true";
         string? search = parameters["search"];
 
@@ -234,8 +234,8 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
             {
                 Name = name,
                 found.Partitions,
-                Record = ViewOf(found.Record),
-                History = found.History.Select(past => ViewOf(past)),
+                Record = CreateView(found.Record),
+                History = found.History.Select(past => CreateView(past)),
             };
         }
         catch (Exception e) when (e is InvalidDataException or JsonException || PageGate.IsRedisProblem(e))
@@ -244,9 +244,9 @@ internal sealed class PageQueries(Lazy<DeploymentRoot> root, OperatorPageOptions
         }
     }
 
-    private Task<PageScope> ScopeAsync(HttpContext context) => PageScope.ReadAsync(root.Value, context.RequestAborted);
+    private Task<PageScope> ReadScopeAsync(HttpContext context) => PageScope.ReadAsync(root.Value, context.RequestAborted);
 
-    private object ViewOf(StoredEvent stored, string? cursor = null)
+    private object CreateView(StoredEvent stored, string? cursor = null)
     {
         var shown = _mask.Apply(stored);
         var fields = shown.Fields.Take(MaxFields).Select(field => new

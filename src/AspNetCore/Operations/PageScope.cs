@@ -75,7 +75,7 @@ internal sealed class PageScope
     /// <summary>
     /// Limits the page to the streams that a service uses, so that it cannot read other data in the same Redis.
     /// </summary>
-    public string KnownStream(string? name)
+    public string RequireStream(string? name)
     {
         if (name is null || !Events.Streams.Any(stream => stream.Name == name))
         {
@@ -85,7 +85,7 @@ internal sealed class PageScope
         return name;
     }
 
-    private static JobDefinition DefinitionOf(JobReport job)
+    private static JobDefinition GetJobDefinition(JobReport job)
     {
         var options = new RecurringJobOptions
         {

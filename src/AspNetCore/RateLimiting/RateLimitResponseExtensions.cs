@@ -54,8 +54,8 @@ public static class RateLimitResponseExtensions
         var secondsUntilReset = status.Reset?.TotalSeconds ?? 0;
         var secondsAtEvenRate = window.TotalSeconds * status.Remaining / status.Limit;
         var period = TimeSpan.FromSeconds(Math.Max(secondsUntilReset, secondsAtEvenRate));
-        var seconds = RetryAfter(lease) ?? Seconds(period);
-        SetPolicyValue("RateLimit-Policy", $"{policy};q={status.Limit};w={Seconds(window)}");
+        var seconds = RetryAfter(lease) ?? RoundUpToSeconds(period);
+        SetPolicyValue("RateLimit-Policy", $"{policy};q={status.Limit};w={RoundUpToSeconds(window)}");
         SetPolicyValue("RateLimit", $"{policy};r={status.Remaining};t={seconds}");
 
         void SetPolicyValue(string header, FormattableString value)
@@ -120,13 +120,13 @@ public static class RateLimitResponseExtensions
 
     private static long? RetryAfter(RateLimitLease lease)
     {
-        return lease.TryGetMetadata(MetadataName.RetryAfter, out var delay) ? Seconds(delay) : null;
+        return lease.TryGetMetadata(MetadataName.RetryAfter, out var delay) ? RoundUpToSeconds(delay) : null;
     }
 
     /// <summary>
     /// Returns the time in seconds, rounded up and at least 1, so that clients never retry too early.
     /// </summary>
-    private static long Seconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));
+    private static long RoundUpToSeconds(TimeSpan time) => Math.Max(1, (long)Math.Ceiling(time.TotalSeconds));
 
     private sealed class Rejection(ProblemHttpResult problem, long? retryAfter) : IResult
     {

@@ -589,7 +589,7 @@ internal sealed class RedisPrimary(
         CancellationToken cancellationToken)
     {
         var primary = EndPoint;
-        var own = DedicatedOptions(primary, purpose, longestReply);
+        var own = CreateDedicatedOptions(primary, purpose, longestReply);
         var tunnel = new SingleConnectionTunnel(own.Tunnel);
         own.Tunnel = tunnel;
 
@@ -598,7 +598,7 @@ internal sealed class RedisPrimary(
         return new DedicatedConnection(connection, primary);
     }
 
-    private ConfigurationOptions DedicatedOptions(EndPoint primary, string purpose, TimeSpan longestReply)
+    private ConfigurationOptions CreateDedicatedOptions(EndPoint primary, string purpose, TimeSpan longestReply)
     {
         var own = options().Clone();
         if (own.Tunnel is PrimaryTunnel toPrimary)

@@ -158,7 +158,7 @@ public sealed partial class RedisScript
         // Redis accepts a line that starts with #! only as the first line.
         var hasHeader = script.StartsWith("#!", StringComparison.Ordinal);
         var codeStart = hasHeader ? script.IndexOf('\n', StringComparison.Ordinal) + 1 : 0;
-        return script.Insert(codeStart, $"{OneLine(text)} do end ");
+        return script.Insert(codeStart, $"{JoinLines(text)} do end ");
     }
 
     /// <summary>
@@ -202,12 +202,12 @@ public sealed partial class RedisScript
     }
 
     private static string Expand(string text)
-        => IncludeLine().Replace(text, line => OneLine(Include(line.Groups["name"].Value)));
+        => IncludeLine().Replace(text, line => JoinLines(Include(line.Groups["name"].Value)));
 
     /// <summary>
     /// Joins the lines of the library's own code, so that errors name the lines of the application's script.
     /// </summary>
-    private static string OneLine(string code) => CommentOrLineBreak().Replace(code, " ").Trim();
+    private static string JoinLines(string code) => CommentOrLineBreak().Replace(code, " ").Trim();
 
     private static string Include(string name) => Expand(Read(typeof(RedisScript), name));
 

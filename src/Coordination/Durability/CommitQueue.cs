@@ -240,7 +240,7 @@ internal sealed class CommitQueue : IAsyncDisposable
     /// </summary>
     private async ValueTask RefuseUnsupportedAsync(CommitConnection connection)
     {
-        if (_group.Exists(NeedsFsync) && await connection.MissingForFsyncAsync().ConfigureAwait(false) is { } missing)
+        if (_group.Exists(NeedsFsync) && await connection.FindMissingFsyncSupportAsync().ConfigureAwait(false) is { } missing)
         {
             foreach (var write in _group.Where(NeedsFsync))
             {

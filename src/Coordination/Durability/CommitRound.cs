@@ -396,8 +396,8 @@ internal sealed class CommitConnection(DedicatedConnection connection, ReplicaAc
     /// <summary>
     /// Returns the reason why the server does not support <see cref="Durability.Fsync"/>; null if it does.
     /// </summary>
-    public Task<string?> MissingForFsyncAsync()
-        => _missing ??= DurabilitySupport.MissingForFsyncAsync(connection.Database);
+    public Task<string?> FindMissingFsyncSupportAsync()
+        => _missing ??= DurabilitySupport.FindMissingFsyncSupportAsync(connection.Database);
 
     public ValueTask DisposeAsync() => connection.DisposeAsync();
 }

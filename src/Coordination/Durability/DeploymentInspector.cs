@@ -51,14 +51,14 @@ internal sealed class DeploymentInspector(RedisDeployment deployment) : IDeploym
     {
         var (node, info) = await primary.InfoAsync("replication", cancellationToken).ConfigureAwait(false);
         var replicas = ReplicationInfo.Parse(info).Replicas
-            .Select(replica => new ReplicaStatus(NameOf(replica.Node), replica.IsOnline, replica.LagBytes, replica.Lag))
+            .Select(replica => new ReplicaStatus(FormatAddress(replica.Node), replica.IsOnline, replica.LagBytes, replica.Lag))
             .OrderBy(replica => replica.Address, StringComparer.Ordinal);
         return new DeploymentStatus(
-            NameOf(node),
+            FormatAddress(node),
             [.. replicas],
             primary.Follower?.ReachableSentinels,
             primary.Route?.Observer.Last);
     }
 
-    private static string NameOf(EndPoint? node) => node is null ? "" : EndPointCollection.ToString(node);
+    private static string FormatAddress(EndPoint? node) => node is null ? "" : EndPointCollection.ToString(node);
 }

@@ -8,7 +8,7 @@ internal static class DurabilitySupport
     /// <summary>
     /// Returns the reason why a server does not support <see cref="Durability.Fsync"/>; null if it does.
     /// </summary>
-    public static async Task<string?> MissingForFsyncAsync(IDatabase database)
+    public static async Task<string?> FindMissingFsyncSupportAsync(IDatabase database)
     {
         RedisResult settings;
         try

@@ -146,7 +146,7 @@ internal sealed class DurableWriter : IAsyncDisposable
             IStandbyAcknowledger? standby = null;
             if (durability == Durability.Region)
             {
-                standby = await StandbyAsync(primary, cancellationToken).ConfigureAwait(false);
+                standby = await GetStandbyAcknowledgerAsync(primary, cancellationToken).ConfigureAwait(false);
             }
 
             await ValueLimit.CheckAsync(primary, arguments, cancellationToken).ConfigureAwait(false);
@@ -210,7 +210,7 @@ internal sealed class DurableWriter : IAsyncDisposable
     /// <exception cref="RedisUnavailableException">
     /// The standby region is unavailable. The write was not applied.
     /// </exception>
-    private async Task<IStandbyAcknowledger> StandbyAsync(RedisPrimary primary, CancellationToken cancellationToken)
+    private async Task<IStandbyAcknowledger> GetStandbyAcknowledgerAsync(RedisPrimary primary, CancellationToken cancellationToken)
     {
         var standby = _standbys.GetOrAdd(primary, CreateStandby);
         await standby.EnsureAttachedAsync(cancellationToken).ConfigureAwait(false);

@@ -143,7 +143,7 @@ internal sealed class CronSchedule
             return null;
         }
 
-        var wallAfterChange = ChangeAfter(now) + laterOffset;
+        var wallAfterChange = FindClockChangeAfter(now) + laterOffset;
         return _cron.GetNextOccurrence(wallAfterChange, inclusive: true) - laterOffset;
     }
 
@@ -163,14 +163,14 @@ internal sealed class CronSchedule
         }
 
         // The clock skips this time.
-        return ChangeAfter(wall - offsetAfter);
+        return FindClockChangeAfter(wall - offsetAfter);
     }
 
     /// <summary>
     /// Returns the next change of the offset, which the caller knows to be within a day. Offsets change at full
     /// minutes.
     /// </summary>
-    private DateTime ChangeAfter(DateTime utc)
+    private DateTime FindClockChangeAfter(DateTime utc)
     {
         var offset = _zone.GetUtcOffset(utc);
         var fullMinute = utc.AddTicks(-(utc.Ticks % TimeSpan.TicksPerMinute));

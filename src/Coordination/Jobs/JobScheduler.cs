@@ -3,7 +3,8 @@ using Microsoft.Extensions.Logging;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Starts the due jobs with one name, and raises their alarms. Every instance does this, and a lease decides each race.
+/// Runs the schedule of one job class: starts its runs when they are due, and raises its alarms. Every instance of the
+/// service does this, and a lease decides which of them gets a run.
 /// </summary>
 internal sealed class JobScheduler(
     JobDefinition job,
@@ -16,6 +17,9 @@ internal sealed class JobScheduler(
     ILogger<JobScheduler> logger)
 {
     private const int MaxNamedInAlarm = 3;
+
+    // An instance reads more due jobs than it can start, because the other instances compete for the same jobs.
+    private const int CandidatesPerRun = 10;
 
     // Only the loop of RunAsync uses this dictionary.
     private readonly Dictionary<string, Task> _runs = new(StringComparer.Ordinal);
@@ -33,9 +37,9 @@ internal sealed class JobScheduler(
     public async Task RunAsync(CancellationToken stopping, CancellationToken outOfTime)
     {
         using var abort = CancellationTokenSource.CreateLinkedTokenSource(outOfTime);
-        using var unreadable = alarms.Create(job.Name, LogLevel.Warning);
-        using var overdue = alarms.Create(job.Name, LogLevel.Warning);
-        using var conflict = alarms.Create(job.Name, LogLevel.Error);
+        using var unavailableAlarm = alarms.Create(job.Name, LogLevel.Warning);
+        using var overdueAlarm = alarms.Create(job.Name, LogLevel.Warning);
+        using var conflictAlarm = alarms.Create(job.Name, LogLevel.Error);
 
         while (!stopping.IsCancellationRequested)
         {
@@ -45,31 +49,35 @@ internal sealed class JobScheduler(
             var delay = RecurringJobState.CheckInterval;
             try
             {
-                delay = await PollAsync(overdue, conflict, stopping, abort.Token).ConfigureAwait(false);
-                unreadable.Clear();
+                delay = await PollAsync(overdueAlarm, conflictAlarm, stopping, abort.Token).ConfigureAwait(false);
+                unavailableAlarm.Clear();
             }
             catch (Exception) when (stopping.IsCancellationRequested)
             {
-                unreadable.Clear();
+                unavailableAlarm.Clear();
             }
             catch (Exception e)
             {
-                unreadable.Raise($"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
+                unavailableAlarm.Raise($"The schedule of the job {job.Name} is unavailable: {e.Message}", e);
             }
 
             Task woken = Task.WhenAny([wake.Task, .. _runs.Values]);
             await woken.WaitAsync(delay, clock, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-            // Completes the combined task, which a long run would otherwise keep in memory.
-            Wake();
+            // Until the WhenAny task completes, each run holds a reference to it. A long run would collect one per poll.
+            wake.TrySetResult();
             RemoveCompletedRuns();
         }
 
         await DrainAsync(abort).ConfigureAwait(false);
     }
 
-    private static string[] IdsUpTo(DateTimeOffset now, ScheduledJob[] jobs)
+    private static string[] GetIdsDueBy(DateTimeOffset now, ScheduledJob[] jobs)
         => [.. jobs.Where(entry => entry.At <= now).Select(entry => entry.Id)];
+
+    /// <summary>A job whose time has passed may be running elsewhere, so it is checked at a fixed interval.</summary>
+    private static TimeSpan GetTimeUntilCheck(ScheduledJob entry, DateTimeOffset now)
+        => entry.At > now ? entry.At - now : RecurringJobState.CheckInterval;
 
     private static void UpdateOverdueAlarm(JobAlarms.Alarm alarm, string[] ids)
     {
@@ -86,28 +94,28 @@ internal sealed class JobScheduler(
 
     /// <summary>Starts the jobs that are due, and returns the time until the next poll.</summary>
     private async Task<TimeSpan> PollAsync(
-        JobAlarms.Alarm overdue,
-        JobAlarms.Alarm conflict,
+        JobAlarms.Alarm overdueAlarm,
+        JobAlarms.Alarm conflictAlarm,
         CancellationToken stopping,
         CancellationToken abort)
     {
         await region.WaitUntilActiveAsync(stopping).ConfigureAwait(false);
         var now = await jobClock.NowAsync(stopping).ConfigureAwait(false);
-        if (!await DeclareAsync(now, conflict, stopping).ConfigureAwait(false))
+        if (!await TryClaimNameAsync(now, conflictAlarm, stopping).ConfigureAwait(false))
         {
             return RecurringJobState.CheckInterval;
         }
 
-        // Reads more than this instance can start, because the other instances compete for the same jobs.
-        var count = job.Options.MaxConcurrency * 10;
-        var due = await store.FirstAsync(job.Name, JobStore.Due, count, stopping).ConfigureAwait(false);
-        Start(IdsUpTo(now, due), stopping, abort);
+        var count = job.Options.MaxConcurrency * CandidatesPerRun;
+        var due = await store.ListEarliestAsync(job.Name, JobStore.Due, count, stopping).ConfigureAwait(false);
+        Start(GetIdsDueBy(now, due), stopping, abort);
 
-        var late = await store.FirstAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
-        UpdateOverdueAlarm(overdue, IdsUpTo(now, late));
+        var late = await store.ListEarliestAsync(job.Name, JobStore.Overdue, MaxNamedInAlarm, stopping).ConfigureAwait(false);
+        UpdateOverdueAlarm(overdueAlarm, GetIdsDueBy(now, late));
 
+        // Polls again when the first of these jobs needs attention, but no later than after the idle interval.
         return due.Concat(late)
-            .Select(entry => entry.At > now ? entry.At - now : RecurringJobState.CheckInterval)
+            .Select(entry => GetTimeUntilCheck(entry, now))
             .Append(store.IdleInterval)
             .Min();
     }
@@ -115,9 +123,9 @@ internal sealed class JobScheduler(
     /// <summary>
     /// Returns false if another class uses the name of the job. This instance then leaves the job to that class.
     /// </summary>
-    private async Task<bool> DeclareAsync(DateTimeOffset now, JobAlarms.Alarm conflict, CancellationToken stopping)
+    private async Task<bool> TryClaimNameAsync(DateTimeOffset now, JobAlarms.Alarm conflictAlarm, CancellationToken stopping)
     {
-        var storedClass = await store.DeclareAsync(job, _isStarting, now, stopping).ConfigureAwait(false);
+        var storedClass = await store.SaveDeclarationAsync(job, _isStarting, now, stopping).ConfigureAwait(false);
         var problem = DescribeConflict(storedClass);
         if (_isStarting)
         {
@@ -129,11 +137,11 @@ internal sealed class JobScheduler(
 
         if (problem is not null)
         {
-            conflict.Raise(problem);
+            conflictAlarm.Raise(problem);
             return false;
         }
 
-        conflict.Clear();
+        conflictAlarm.Clear();
         return true;
     }
 

@@ -68,7 +68,7 @@ internal sealed class JobStore(
     /// Returns the ids and times of the earliest jobs in the <see cref="Due"/> or <see cref="Overdue"/> index. Does not
     /// read the records.
     /// </summary>
-    public async Task<ScheduledJob[]> FirstAsync(
+    public async Task<ScheduledJob[]> ListEarliestAsync(
         string name,
         string index,
         int count,
@@ -84,7 +84,7 @@ internal sealed class JobStore(
 
     /// <summary>Stores or renews the definition of this instance, if that is necessary.</summary>
     /// <returns>The class of the definition that was in force before the call; null if there was none.</returns>
-    public async Task<string?> DeclareAsync(
+    public async Task<string?> SaveDeclarationAsync(
         JobDefinition job,
         bool isStarting,
         DateTimeOffset now,

@@ -119,7 +119,7 @@ internal sealed class RecurringJobs(JobService service, JobStore store, IJobCloc
         {
             // The scheduler may not have stored the job yet.
             var now = await clock.NowAsync(cancellationToken).ConfigureAwait(false);
-            await store.DeclareAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
+            await store.SaveDeclarationAsync(scheduler.Job, isStarting: false, now, cancellationToken).ConfigureAwait(false);
         }
 
         return scheduler.Job;

@@ -5,7 +5,7 @@ namespace AspireRedis.Coordination;
 /// <inheritdoc cref="ILeaseInspector"/>
 internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspector
 {
-    private static readonly RedisScript s_describe
+    private static readonly RedisScript s_describeScript
         = RedisScript.Load<LeaseInspector>("describe-lease", repeatable: true).ForAnyRegion();
 
     public async Task<LeaseStatus> DescribeAsync(string resource, CancellationToken cancellationToken = default)
@@ -17,7 +17,7 @@ internal sealed class LeaseInspector(RedisDeployment deployment) : ILeaseInspect
     public async Task<LeaseStatus> DescribeAsync(string resource, LeaseKeys keys, CancellationToken cancellationToken)
     {
         var reply = await deployment.EvaluateAsync(
-            s_describe,
+            s_describeScript,
             [keys.Lease, keys.Queue, keys.Fence],
             [],
             cancellationToken).ConfigureAwait(false);

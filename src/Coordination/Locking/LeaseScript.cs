@@ -11,8 +11,8 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class LeaseScript
 {
-    private static readonly RedisScript s_exclusive = RedisScript.Load<LeaseScript>("lease", repeatable: true);
-    private static readonly RedisScript s_permits = RedisScript.Load<LeaseScript>("permits", repeatable: true);
+    private static readonly RedisScript s_exclusiveScript = RedisScript.Load<LeaseScript>("lease", repeatable: true);
+    private static readonly RedisScript s_permitsScript = RedisScript.Load<LeaseScript>("permits", repeatable: true);
     private static readonly TimeSpan s_regionRetryInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RedisDeployment _deployment;
@@ -33,10 +33,10 @@ internal sealed class LeaseScript
     /// <summary>Initializes a new instance for leases with a single holder.</summary>
     /// <param name="deployment">The deployment that stores the leases.</param>
     public LeaseScript(RedisDeployment deployment)
-        : this(deployment, s_exclusive)
+        : this(deployment, s_exclusiveScript)
     {
-        _group = new ScriptGroup(s_exclusive);
-        _groupIfFull = new ScriptGroup(s_exclusive.EvenIfFull);
+        _group = new ScriptGroup(s_exclusiveScript);
+        _groupIfFull = new ScriptGroup(s_exclusiveScript.EvenIfFull);
     }
 
     /// <summary>Initializes a new instance for leases with several holders.</summary>
@@ -48,7 +48,7 @@ internal sealed class LeaseScript
     /// </param>
     /// <param name="limit">The maximum number of permits in use. It is ignored for exclusive and shared leases.</param>
     public LeaseScript(RedisDeployment deployment, string kind, string? wanted, int limit = 0)
-        : this(deployment, s_permits)
+        : this(deployment, s_permitsScript)
     {
         _kind = kind;
         _wanted = wanted;

@@ -47,7 +47,7 @@ internal sealed class ServerRequirements(
         if (durability == Durability.Fsync)
         {
             var reason = await primary
-                .RunAsync(DurabilitySupport.MissingForFsyncAsync, repeatable: true, cancellationToken)
+                .RunAsync(DurabilitySupport.FindMissingFsyncSupportAsync, repeatable: true, cancellationToken)
                 .ConfigureAwait(false);
             if (reason is not null)
             {

@@ -22,7 +22,7 @@ internal sealed class PartitionLayout(
     // A failover or a restore can lose the stored value, so it is checked again after this time.
     private const long RecheckMilliseconds = 60_000;
 
-    private static readonly RedisScript s_store
+    private static readonly RedisScript s_storeScript
         = RedisScript.Load<PartitionLayout>("store-partitions", repeatable: true);
 
     private readonly string _text
@@ -112,7 +112,7 @@ internal sealed class PartitionLayout(
         string? stored;
         if (store)
         {
-            var write = deployment.EvaluateAsync(s_store, [key], [Text], cancellationToken);
+            var write = deployment.EvaluateAsync(s_storeScript, [key], [Text], cancellationToken);
             stored = (string?)await write.AsReadAsync().ConfigureAwait(false);
         }
         else

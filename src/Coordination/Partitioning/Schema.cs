@@ -50,7 +50,7 @@ internal sealed class Schema
         }
         catch (Exception e)
         {
-            throw Refusal(Json.Type.Name, e.Message);
+            throw CreateSchemaException(Json.Type.Name, e.Message);
         }
 
         if (json.AsSpan().SequenceEqual(copy))
@@ -60,13 +60,13 @@ internal sealed class Schema
 
         if (JsonComparison.FindLoss(JsonNode.Parse(json), JsonNode.Parse(copy)) is { } loss)
         {
-            throw Refusal(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
+            throw CreateSchemaException(Json.Type.Name, $"{loss} Constructors and setters must keep the values that they get.");
         }
 
         return json;
     }
 
-    private InvalidOperationException Refusal(string path, string reason)
+    private InvalidOperationException CreateSchemaException(string path, string reason)
         => new($"{Json.Type} cannot be stored, because JSON cannot restore {path}. {reason}");
 
     private void Check(Type type, string path)
@@ -89,7 +89,7 @@ internal sealed class Schema
         {
             if (derived.TypeDiscriminator is null && derived.DerivedType != type)
             {
-                throw Refusal(path, $"Give {derived.DerivedType.Name} a name in [JsonDerivedType].");
+                throw CreateSchemaException(path, $"Give {derived.DerivedType.Name} a name in [JsonDerivedType].");
             }
 
             Check(derived.DerivedType, derived.DerivedType.Name);
@@ -99,7 +99,7 @@ internal sealed class Schema
         {
             if (info.PolymorphismOptions is null)
             {
-                throw Refusal(
+                throw CreateSchemaException(
                     path,
                     $"{type.Name} is abstract. List its derived types with [JsonDerivedType], or use one of them.");
             }
@@ -129,7 +129,7 @@ internal sealed class Schema
         _description.Append(property.Name).Append(':');
         if (property.AssociatedParameter is { IsMemberInitializer: true } && StoredJson.HasDefaultAttribute(property))
         {
-            throw Refusal(
+            throw CreateSchemaException(
                 path,
                 "Source-generated JSON discards the initial value of an init or required property. "
                 + "Use a plain setter.");
@@ -153,7 +153,7 @@ internal sealed class Schema
         }
         else if (type == typeof(object))
         {
-            throw Refusal(path, "An object would come back as a JsonElement. Declare its real type, or JsonElement.");
+            throw CreateSchemaException(path, "An object would come back as a JsonElement. Declare its real type, or JsonElement.");
         }
     }
 
@@ -161,7 +161,7 @@ internal sealed class Schema
     {
         if (Reflected.IsOfFramework(info.Type) && info.Type.Name.Contains("Stack", StringComparison.Ordinal))
         {
-            throw Refusal(path, "A stack would come back in reverse order. Use a list.");
+            throw CreateSchemaException(path, "A stack would come back in reverse order. Use a list.");
         }
 
         try
@@ -170,7 +170,7 @@ internal sealed class Schema
         }
         catch (Exception e) when (e is NotSupportedException or InvalidOperationException)
         {
-            throw Refusal(path, e.Message);
+            throw CreateSchemaException(path, e.Message);
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
         {
@@ -192,7 +192,7 @@ internal sealed class Schema
             var name = Reflected.PlainName(field.Name);
             if (!stored.Contains(name))
             {
-                throw Refusal(
+                throw CreateSchemaException(
                     $"{path}.{name}",
                     "Give it a public setter, or a parameter in the only constructor or the one with [JsonConstructor]. "
                     + "A backing field needs the name of its property. Add [JsonInclude] to a private setter or field, "
@@ -202,7 +202,7 @@ internal sealed class Schema
             var members = stored[name].Select(property => property.AttributeProvider as MemberInfo);
             if (members.All(member => member is not null && Reflected.Hides(member, field)))
             {
-                throw Refusal(
+                throw CreateSchemaException(
                     $"{path}.{name}",
                     $"It hides a member of {field.DeclaringType!.Name}. Rename it, or override that member.");
             }

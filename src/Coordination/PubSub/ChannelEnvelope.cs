@@ -38,7 +38,7 @@ internal static class ChannelEnvelope
         {
             using var document = JsonDocument.Parse(payload);
             var root = document.RootElement;
-            var type = Text(root, StreamFields.EventType);
+            var type = ReadText(root, StreamFields.EventType);
             if (type != channel.Name)
             {
                 throw new StreamDecodeException($"unknown message type '{type}'");
@@ -46,10 +46,10 @@ internal static class ChannelEnvelope
 
             var value = root.GetProperty(Data).Deserialize(channel.Json)
                 ?? throw new StreamDecodeException("the message is empty");
-            var traceParent = Text(root, StreamFields.TraceParent);
-            var traceState = Text(root, StreamFields.TraceState);
+            var traceParent = ReadText(root, StreamFields.TraceParent);
+            var traceState = ReadText(root, StreamFields.TraceState);
             ActivityContext.TryParse(traceParent, traceState, isRemote: true, out var context);
-            return (value, Text(root, StreamFields.EventId) ?? "", context);
+            return (value, ReadText(root, StreamFields.EventId) ?? "", context);
         }
         catch (Exception e) when (e is JsonException
             or KeyNotFoundException
@@ -61,7 +61,7 @@ internal static class ChannelEnvelope
         }
     }
 
-    private static string? Text(JsonElement root, string name)
+    private static string? ReadText(JsonElement root, string name)
         => root.TryGetProperty(name, out var value) && value.ValueKind == JsonValueKind.String
             ? value.GetString()
             : null;

@@ -37,10 +37,10 @@ internal sealed class ChannelHandlerService<T, THandler>(
     }
 
     public Task HandleAsync(T message, CancellationToken cancellationToken)
-        => InScopeAsync(handler => handler.HandleAsync(message, cancellationToken));
+        => CallInScopeAsync(handler => handler.HandleAsync(message, cancellationToken));
 
     public Task HandleGapAsync(ChannelGap gap, CancellationToken cancellationToken)
-        => InScopeAsync(handler => handler.HandleGapAsync(gap, cancellationToken));
+        => CallInScopeAsync(handler => handler.HandleGapAsync(gap, cancellationToken));
 
     protected override Task ExecuteAsync(CancellationToken stoppingToken)
         => Loop.KeepRunningAsync(s_retryInterval, clock, () => SubscribeAsync(stoppingToken), OnFailed, stoppingToken);
@@ -70,7 +70,7 @@ internal sealed class ChannelHandlerService<T, THandler>(
         _hasFailed = true;
     }
 
-    private async Task InScopeAsync(Func<THandler, Task> callAsync)
+    private async Task CallInScopeAsync(Func<THandler, Task> callAsync)
     {
         var scope = scopes.CreateAsyncScope();
         await using var disposal = scope.ConfigureAwait(false);

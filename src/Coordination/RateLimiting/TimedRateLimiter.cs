@@ -251,7 +251,7 @@ internal sealed class TimedRateLimiter(
     {
         lock (Gate)
         {
-            var next = Next(null);
+            var next = FindNextWaiter(null);
             _isServing = next is not null;
             return next?.Permits;
         }
@@ -261,7 +261,7 @@ internal sealed class TimedRateLimiter(
     /// Returns the first waiting caller that needs exactly this number of permits, or any number if
     /// <paramref name="permits"/> is null. Returns null if there is no such caller.
     /// </summary>
-    private PermitWaiter? Next(int? permits)
+    private PermitWaiter? FindNextWaiter(int? permits)
         => Waiting.Values.FirstOrDefault(waiter => permits is null || waiter.Permits == permits);
 
     /// <summary>
@@ -296,7 +296,7 @@ internal sealed class TimedRateLimiter(
         using var woken = new CancellationTokenSource();
         lock (Gate)
         {
-            if (Next(permits) is null)
+            if (FindNextWaiter(permits) is null)
             {
                 return false;
             }
@@ -325,7 +325,7 @@ internal sealed class TimedRateLimiter(
         PermitWaiter? waiter;
         lock (Gate)
         {
-            waiter = Next(permits);
+            waiter = FindNextWaiter(permits);
             if (waiter is not null)
             {
                 Remove(waiter);

@@ -46,7 +46,7 @@ internal sealed record RecordIndex(string Name)
 
     /// <summary>Returns the name of the list for a value.</summary>
     /// <exception cref="ArgumentException">The value has another type than the declaration.</exception>
-    public string ListOf(object? value, string? id, JsonSerializerOptions json)
+    public string GetListName(object? value, string? id, JsonSerializerOptions json)
     {
         if (value?.GetType() != ValueType)
         {
@@ -82,7 +82,7 @@ internal sealed record RecordIndex(string Name)
         }
 
         var score = ScoreOf(order);
-        return new Placement(this, ListOf(value, id, json), score);
+        return new Placement(this, GetListName(value, id, json), score);
     }
 
     private double ScoreOf(object order)

@@ -23,7 +23,8 @@ internal sealed class InstanceReporter(
 
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_maxReportAge = TimeSpan.FromSeconds(20);
-    private static readonly RedisScript s_report
+    private static readonly TimeSpan s_lastReportTimeout = TimeSpan.FromSeconds(1);
+    private static readonly RedisScript s_reportScript
         = RedisScript.Load<InstanceReporter>("report-instance", repeatable: true);
 
     private readonly string _service = host?.ApplicationName ?? AppDomain.CurrentDomain.FriendlyName;
@@ -66,6 +67,10 @@ internal sealed class InstanceReporter(
             repeatable: true,
             cancellationToken).ConfigureAwait(false);
         var reports = values.Select(Parse).OfType<InstanceReport>().ToList();
+        if (reports.Count == 0)
+        {
+            return reports;
+        }
 
         // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses
         // writes.
@@ -99,12 +104,13 @@ internal sealed class InstanceReporter(
             stoppingToken,
             startNow: true).ConfigureAwait(false);
 
-        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(1));
+        using var timeout = new CancellationTokenSource(s_lastReportTimeout);
         var lastReport = Describe() with { IsRunning = false };
         await StoreAsync(lastReport, timeout.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Returns null for a report that this version cannot read, so that it does not hide the others.</summary>
+    /// <summary>Parses a stored report: the server's time in Unix milliseconds, a space, and the report as JSON.</summary>
+    /// <returns>null for a report that this version cannot read, so that it does not hide the others.</returns>
     private static InstanceReport? Parse(RedisValue value)
     {
         try
@@ -140,6 +146,6 @@ internal sealed class InstanceReporter(
 
         var json = JsonSerializer.Serialize(report, ReportJson.Default.InstanceReport);
         RedisValue[] arguments = [report.Id, json, (long)s_maxReportAge.TotalMilliseconds];
-        await deployment.EvaluateAsync(s_report, [Key], arguments, cancellationToken).ConfigureAwait(false);
+        await deployment.EvaluateAsync(s_reportScript, [Key], arguments, cancellationToken).ConfigureAwait(false);
     }
 }

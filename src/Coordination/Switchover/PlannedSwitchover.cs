@@ -120,7 +120,7 @@ public sealed class PlannedSwitchover
             if (!await WasRejectedByReplicaAsync(canary, options.MaxPause + s_replyTimeout).ConfigureAwait(false))
             {
                 throw new SwitchoverException(
-                    $"{NameOf(to.Node)} was promoted, but the old primary {NameOf(from)} may have accepted writes "
+                    $"{Format(to.Node)} was promoted, but the old primary {Format(from)} may have accepted writes "
                     + "before it became a replica. "
                     + "Those writes may be lost.",
                     promoted: true);
@@ -203,15 +203,15 @@ public sealed class PlannedSwitchover
         if (dissenting is not null)
         {
             throw new SwitchoverException(
-                $"The Sentinels report different primaries: {NameOf(newest.Node)} reports {NameOf(primary)}, and "
-                + $"{NameOf(dissenting.Node)} reports {NameOf(dissenting.View!.Primary)}. Try again in a moment.");
+                $"The Sentinels report different primaries: {Format(newest.Node)} reports {Format(primary)}, and "
+                + $"{Format(dissenting.Node)} reports {Format(dissenting.View!.Primary)}. Try again in a moment.");
         }
 
         var doubting = answered.Find(sentinel => sentinel.View!.Flags != "master");
         if (doubting is not null)
         {
             throw new SwitchoverException(
-                $"Sentinel {NameOf(doubting.Node)} reports the primary as '{doubting.View!.Flags}'. "
+                $"Sentinel {Format(doubting.Node)} reports the primary as '{doubting.View!.Flags}'. "
                 + "Try again when it reports only 'master'.");
         }
 
@@ -232,13 +232,13 @@ public sealed class PlannedSwitchover
         var role = await NodeRole.ReadAsync(primary, cancellationToken).ConfigureAwait(false);
         if (!role.IsPrimary)
         {
-            throw new SwitchoverException($"{NameOf(primary.Node)} is no longer the primary. Try again.");
+            throw new SwitchoverException($"{Format(primary.Node)} is no longer the primary. Try again.");
         }
 
         var replicas = role.Replicas.Select(node => LinkTo(node, links)).ToList();
         if (replicas.Count == 0)
         {
-            throw new SwitchoverException($"{NameOf(primary.Node)} has no replica that could replace it.");
+            throw new SwitchoverException($"{Format(primary.Node)} has no replica that could replace it.");
         }
 
         foreach (var replica in replicas)
@@ -249,7 +249,7 @@ public sealed class PlannedSwitchover
             if (!replicaRole.IsLinked || lag > PlannedSwitchoverOptions.MaxLagBytes)
             {
                 var reason = replicaRole.IsLinked ? $"{lag} bytes behind" : "not in sync";
-                throw new SwitchoverException($"Replica {NameOf(replica.Node)} is not ready: {reason}.");
+                throw new SwitchoverException($"Replica {Format(replica.Node)} is not ready: {reason}.");
             }
         }
 
@@ -275,7 +275,7 @@ public sealed class PlannedSwitchover
         if (announcement.Equals(previous))
         {
             throw new SwitchoverException(
-                $"Another switchover is already replacing the primary {NameOf(primary.Node)}. Try again in a moment.");
+                $"Another switchover is already replacing the primary {Format(primary.Node)}. Try again in a moment.");
         }
     }
 
@@ -311,7 +311,7 @@ public sealed class PlannedSwitchover
 
         // The address alone is not sufficient, because a server can become the primary again before the key of its last
         // switchover expires.
-        var announcement = FormattableString.Invariant($"{NameOf(primary.Node)} {sentinel.View!.Epoch}");
+        var announcement = FormattableString.Invariant($"{Format(primary.Node)} {sentinel.View!.Epoch}");
         await AnnounceAsync(primary, announcement, expiry: (2 * maxPause) + 10_000).ConfigureAwait(false);
 
         var pausedAt = _clock.GetTimestamp();
@@ -347,7 +347,7 @@ public sealed class PlannedSwitchover
         }
         catch (Exception e) when (promoted is null)
         {
-            _logger.LogWarning("The switchover from {Primary} failed: {Reason}", NameOf(primary.Node), e.Message);
+            _logger.LogWarning("The switchover from {Primary} failed: {Reason}", Format(primary.Node), e.Message);
             throw;
         }
         finally
@@ -374,7 +374,7 @@ public sealed class PlannedSwitchover
         {
             while (await ReadOffsetAsync(replica).ConfigureAwait(false) < offset)
             {
-                ThrowIfTooLate(pausedAt, options, $"replica {NameOf(replica.Node)} did not catch up");
+                ThrowIfTooLate(pausedAt, options, $"replica {Format(replica.Node)} did not catch up");
                 await Task.Delay(s_pollInterval, _clock, cancellationToken).ConfigureAwait(false);
             }
         }
@@ -409,7 +409,7 @@ public sealed class PlannedSwitchover
         catch (RedisServerException e)
         {
             throw new SwitchoverException(
-                $"Sentinel {NameOf(sentinel.Node)} refused to promote a replica: {e.Message}",
+                $"Sentinel {Format(sentinel.Node)} refused to promote a replica: {e.Message}",
                 promoted: false,
                 e);
         }
@@ -417,7 +417,7 @@ public sealed class PlannedSwitchover
         {
             _logger.LogWarning(
                 "Sentinel {Sentinel} did not reply, but may still promote a replica, so writes stay paused. {Reason}",
-                NameOf(sentinel.Node),
+                Format(sentinel.Node),
                 e.Message);
         }
     }
@@ -440,7 +440,7 @@ public sealed class PlannedSwitchover
             if (_clock.GetElapsedTime(pausedAt) > options.MaxPause * 0.9)
             {
                 throw new SwitchoverException(
-                    $"Sentinel {NameOf(sentinel.Node)} has not promoted a replica within "
+                    $"Sentinel {Format(sentinel.Node)} has not promoted a replica within "
                     + $"{options.MaxPause.TotalMilliseconds:0} ms, "
                     + "but may still do so. In that case, "
                     + "the writes that the old primary accepts from now on will be lost. "
@@ -513,7 +513,7 @@ public sealed class PlannedSwitchover
             if (_clock.GetElapsedTime(start) > options.MaxPause + PlannedSwitchoverOptions.AgreementTimeout)
             {
                 throw new SwitchoverException(
-                    $"{NameOf(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
+                    $"{Format(promoted.Node)} was promoted, but not all Sentinels report it as the primary after "
                     + $"{_clock.GetElapsedTime(start).TotalSeconds:0} s.",
                     promoted: true);
             }
@@ -529,5 +529,5 @@ public sealed class PlannedSwitchover
         return link;
     }
 
-    private static string NameOf(EndPoint node) => EndPointCollection.ToString(node);
+    private static string Format(EndPoint node) => EndPointCollection.ToString(node);
 }

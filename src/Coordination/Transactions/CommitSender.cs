@@ -9,7 +9,7 @@ namespace AspireRedis.Coordination;
 /// </summary>
 internal sealed class CommitSender
 {
-    private static readonly RedisScript s_commit = RedisScript.Load<CommitSender>("commit", repeatable: true);
+    private static readonly RedisScript s_commitScript = RedisScript.Load<CommitSender>("commit", repeatable: true);
 
     private readonly RedisDeployment _deployment;
     private readonly DurableWriter _writer;
@@ -36,7 +36,7 @@ internal sealed class CommitSender
     public ValueTask<string> SendAsync(CommitCall call)
     {
         var commit = call.Commit;
-        return _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commit.Name, _ =>
+        return _deployment.PrimaryOf(commit.Partition).TraceAsync(s_commitScript.Name, _ =>
         {
             _batcher.Add((commit.Partition, commit.Durability), call);
             return new ValueTask<string>(call.Result.Task);
@@ -69,10 +69,10 @@ internal sealed class CommitSender
     {
         if (!needsReceipt)
         {
-            return s_commit.WithoutWrites;
+            return s_commitScript.WithoutWrites;
         }
 
-        return calls.TrueForAll(static call => call.Commit.EvenIfFull) ? s_commit.EvenIfFull : s_commit;
+        return calls.TrueForAll(static call => call.Commit.EvenIfFull) ? s_commitScript.EvenIfFull : s_commitScript;
     }
 
     private async Task SendAsync(List<CommitCall> calls)

@@ -28,10 +28,10 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
         var historyKey = $"{name}:history:{tag}:{id}";
         var version = Memberships.Of(record).Version;
         var history = await ReadHistoryAsync(historyKey, version, cancellationToken).ConfigureAwait(false);
-        return new FoundRecord(partitions, new StoredEvent(id, default, FieldsOf(record.Json.Span)), history);
+        return new FoundRecord(partitions, new StoredEvent(id, default, GetFields(record.Json.Span)), history);
     }
 
-    private static Dictionary<string, string> FieldsOf(ReadOnlySpan<byte> json)
+    private static Dictionary<string, string> GetFields(ReadOnlySpan<byte> json)
     {
         var value = JsonElement.Parse(json);
         if (value.ValueKind != JsonValueKind.Object)
@@ -39,10 +39,10 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
             return new() { ["value"] = value.GetRawText() };
         }
 
-        return value.EnumerateObject().ToDictionary(property => property.Name, property => TextOf(property.Value));
+        return value.EnumerateObject().ToDictionary(property => property.Name, property => ToText(property.Value));
     }
 
-    private static string TextOf(JsonElement value)
+    private static string ToText(JsonElement value)
         => value.ValueKind == JsonValueKind.String ? value.GetString()! : value.GetRawText();
 
     private async Task<Partitions?> ReadPartitionsAsync(string name, CancellationToken cancellationToken)
@@ -73,7 +73,7 @@ internal sealed class RecordBrowser(RedisDeployment deployment, IStorage storage
                 break;
             }
 
-            var fields = FieldsOf(json.Span);
+            var fields = GetFields(json.Span);
             var occurredAt = DateTimeOffset.Parse(fields[StreamFields.OccurredAt], CultureInfo.InvariantCulture);
             history.Insert(0, new StoredEvent(field.Name, occurredAt, fields));
             bytes += json.Length;

@@ -11,7 +11,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 {
     private const int HeaderLength = StoredValue.VersionLength + 1;
 
-    private static readonly RedisScript s_list = RedisScript
+    private static readonly RedisScript s_listScript = RedisScript
         .Load<RedisStorage>("list-index", repeatable: true)
         .ForAnyRegion();
 
@@ -88,7 +88,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         CancellationToken cancellationToken)
     {
         RedisValue[] arguments = after is null ? [count, descending] : [count, descending, after.Score, after.Id];
-        var reply = await deployment.EvaluateAsync(s_list, [key], arguments, cancellationToken)
+        var reply = await deployment.EvaluateAsync(s_listScript, [key], arguments, cancellationToken)
             .AsReadAsync()
             .ConfigureAwait(false);
 
@@ -133,7 +133,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
             && text[StoredValue.VersionLength] == ' '
             && Ascii.IsValid(text.AsSpan(0, HeaderLength));
 
-    private static long Milliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
+    private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
     /// <summary>Makes consumers read fewer entries at a time for a week, because Redis cannot limit a read by its size.</summary>
     private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
@@ -143,7 +143,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         {
             var key = StreamKeys.LargestOf(stream);
             call.Add("ZADD", key, "GT", bytes, "bytes");
-            call.Add("PEXPIRE", key, Milliseconds(TimeSpan.FromDays(7)));
+            call.Add("PEXPIRE", key, ToMilliseconds(TimeSpan.FromDays(7)));
         }
     }
 
@@ -166,7 +166,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
         }
         else if (write.TimeToLive is { } time)
         {
-            call.Add("SET", write.Key, text, "PX", Milliseconds(time));
+            call.Add("SET", write.Key, text, "PX", ToMilliseconds(time));
         }
         else
         {
@@ -265,7 +265,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
                 call.Add(command, key: null, deployment.ChannelPrefix + send.Key, send.Payload);
                 break;
             case Change.Expire { TimeToLive: { } period }:
-                call.Add("PEXPIRE", change.Key, Milliseconds(period));
+                call.Add("PEXPIRE", change.Key, ToMilliseconds(period));
                 break;
             case Change.Expire:
                 call.Add("PERSIST", change.Key);
@@ -288,7 +288,7 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
     private void AddTimer(CommitCall call, Change.Schedule timer)
     {
         var schedule = StreamKeys.ScheduleOf(timer.Key);
-        var due = timer.Delay is { } delay ? Milliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
+        var due = timer.Delay is { } delay ? ToMilliseconds(delay) : timer.DueAt.ToUnixTimeMilliseconds();
         call.Add("due", schedule[0]!, timer.Timer, due, timer.Delay is not null, ChannelOf(timer.Key));
         call.Add("timer", schedule[1]!, [timer.Timer, .. timer.Fields]);
         ReportSize(call, timer.Key, timer.Fields);

@@ -23,7 +23,7 @@ internal sealed partial class RedisStore
         OptionRange.Check(count, 1, MaxPage);
         var type = records.Of<T>();
         var declared = type.IndexOf(index, isUnique: false);
-        var list = declared.ListOf(value, id: null, records.Json);
+        var list = declared.GetListName(value, id: null, records.Json);
         var after = cursor is null ? null : IndexEntry.FromCursor(cursor);
         await ThrowIfNotBuiltAsync(type, declared, cancellationToken).ConfigureAwait(false);
 

@@ -20,7 +20,7 @@ internal sealed partial class Transaction
                 nameof(partitionKey));
         }
 
-        var list = declared.ListOf(value, partitionKey, store.Records.Json);
+        var list = declared.GetListName(value, partitionKey, store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
         await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);

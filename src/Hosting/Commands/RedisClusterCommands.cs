@@ -31,7 +31,7 @@ internal static class RedisClusterCommands
             IsHighlighted = true,
             ConfirmationMessage =
                 "Kill the primary of the shard? Writes to the shard fail until its replica has taken over.",
-            Arguments = [Number(ShardArgument, "Shard", "1")],
+            Arguments = [CreateNumberInput(ShardArgument, "Shard", "1")],
             ValidateArguments = Validate,
         });
         builder.AddCommand("switchover", "Planned switchover", SwitchOverAsync, CanSwitchOver, new()
@@ -39,7 +39,7 @@ internal static class RedisClusterCommands
             Description =
                 "Promotes a replica of a shard without losing writes. Writes to the shard pause for a moment.",
             IconName = "ArrowSwap",
-            Arguments = [Number(ShardArgument, "Shard", "1")],
+            Arguments = [CreateNumberInput(ShardArgument, "Shard", "1")],
             ValidateArguments = Validate,
         });
         builder.AddCommand("move-slots", "Move slots", MoveSlotsAsync, DashboardProperty.IsRunning, new()
@@ -48,9 +48,9 @@ internal static class RedisClusterCommands
             IconName = "ArrowRight",
             Arguments =
             [
-                Number(FromArgument, "From shard", "1"),
-                Number(ToArgument, "To shard", "2"),
-                Number(CountArgument, "Slots", "100"),
+                CreateNumberInput(FromArgument, "From shard", "1"),
+                CreateNumberInput(ToArgument, "To shard", "2"),
+                CreateNumberInput(CountArgument, "Slots", "100"),
             ],
             ValidateArguments = Validate,
         });
@@ -66,7 +66,7 @@ internal static class RedisClusterCommands
                 + "You can then stop the shard's nodes.",
             IconName = "Subtract",
             ConfirmationMessage = "Move all slots of the shard to the other shards?",
-            Arguments = [Number(ShardArgument, "Shard", "3")],
+            Arguments = [CreateNumberInput(ShardArgument, "Shard", "3")],
             ValidateArguments = Validate,
         });
 
@@ -89,7 +89,7 @@ internal static class RedisClusterCommands
         }
     }
 
-    private static InteractionInput Number(string name, string label, string value) => new()
+    private static InteractionInput CreateNumberInput(string name, string label, string value) => new()
     {
         Name = name,
         Label = label,
@@ -143,7 +143,7 @@ internal static class RedisClusterCommands
             .Select(slot => (slot, from.Primary, to.Primary));
         var moved = await MoveAsync(cluster, context, moves);
         return CommandResults.Success(
-            $"{moved} slots moved from {cluster.NameOf(from.Primary)} to {cluster.NameOf(to.Primary)}.");
+            $"{moved} slots moved from {cluster.GetResourceName(from.Primary)} to {cluster.GetResourceName(to.Primary)}.");
     }
 
     private static async Task<ExecuteCommandResult> AddShardAsync(
@@ -165,7 +165,7 @@ internal static class RedisClusterCommands
             orderby surplus.Index
             select (surplus.Item, source.Primary, target.Primary);
         var moved = await MoveAsync(cluster, context, moves.Take(slotsPerShard));
-        return CommandResults.Success($"{moved} slots moved to {cluster.NameOf(target.Primary)}.");
+        return CommandResults.Success($"{moved} slots moved to {cluster.GetResourceName(target.Primary)}.");
     }
 
     private static async Task<ExecuteCommandResult> RemoveShardAsync(
@@ -189,7 +189,7 @@ internal static class RedisClusterCommands
         var moves = source.Slots.Select((slot, i) => (slot, source.Primary, targets[i % targets.Count].Primary));
         var moved = await MoveAsync(cluster, context, moves);
         return CommandResults.Success(
-            $"{moved} slots moved from {cluster.NameOf(source.Primary)} to {targets.Count} other shards. "
+            $"{moved} slots moved from {cluster.GetResourceName(source.Primary)} to {targets.Count} other shards. "
             + "You can now stop its nodes.");
     }
 

@@ -36,7 +36,7 @@ internal static class SwitchoverCommand
         ExecuteCommandContext context)
     {
         var node = deployment.Layout.Nodes.First(n => n.Address.ToString() == EndPointCollection.ToString(result.To));
-        var primary = deployment.NameOf(node);
+        var primary = deployment.GetResourceName(node);
         await context.WaitUntilAsync(deployment, snapshot => showsPrimary(snapshot, primary));
         return CommandResults.Success(
             $"{primary} is now the primary. Writes were paused for {result.Paused.TotalMilliseconds:0} ms.");

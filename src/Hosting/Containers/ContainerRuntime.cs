@@ -66,7 +66,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         RedisRole role)
     {
         var port = PortAllocator.Next();
-        var node = new RedisNodeContainer(deployment.ResourceNameOf(nodeName), nodeName, role, deployment);
+        var node = new RedisNodeContainer(deployment.CreateResourceName(nodeName), nodeName, role, deployment);
         return builder
             .AddResource(node)
             .WithImage(RedisImageTags.Image, RedisImageTags.Tag)
@@ -152,7 +152,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
 
     public RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node) => new("127.0.0.1", resource.HostPort());
 
-    public async Task StartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
+    public async Task OnNodeStartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
     {
         if (_network is not null && _connected.GetValueOrDefault(node.Name) != instance)
         {
@@ -212,7 +212,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
     private static async Task AddArgumentsAsync(RedisNodeContainer resource, CommandLineArgsCallbackContext context)
     {
         var deployment = resource.Deployment;
-        await deployment.PreparedAsync(context.CancellationToken);
+        await deployment.WaitForLayoutAsync(context.CancellationToken);
         var node = deployment.NodeOf(resource);
 
         var fixedAddress = deployment.NodesReachEachOther ? node.Host : "";
@@ -233,7 +233,7 @@ internal sealed class ContainerRuntime(IConfiguration configuration) : INodeRunt
         RedisNodeContainer resource,
         CancellationToken token)
     {
-        var layout = await resource.Deployment.PreparedAsync(token);
+        var layout = await resource.Deployment.WaitForLayoutAsync(token);
         var node = resource.Deployment.NodeOf(resource);
         List<ContainerFile> files = [PrivateFile("redis.conf", layout.ConfigurationText(node, DataDirectory))];
         if (layout.Tls is { } tls)

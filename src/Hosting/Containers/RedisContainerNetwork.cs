@@ -66,9 +66,9 @@ internal sealed class RedisContainerNetwork
     }
 
     /// <summary>Gets the address at which the containers reach this machine.</summary>
-    public string Gateway => Host(GatewayHost);
+    public string Gateway => GetHostAddress(GatewayHost);
 
-    public string AddressOf(int index) => Host(FirstHost + index);
+    public string AddressOf(int index) => GetHostAddress(FirstHost + index);
 
     /// <summary>Connects a container to the network, with the fixed address of its node.</summary>
     public async Task ConnectAsync(string containerId, RedisNode node, CancellationToken cancellationToken)
@@ -104,7 +104,7 @@ internal sealed class RedisContainerNetwork
         }
     }
 
-    private string Host(int number)
+    private string GetHostAddress(int number)
     {
         byte[] address = [.. _subnet];
         address[3] += checked((byte)number);

@@ -21,10 +21,10 @@ internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHe
         foreach (var (name, primary, report) in shards)
         {
             var slots = DashboardProperty.Text(report.Slots!);
-            status.Show($"redis.{name}", name, $"{cluster.NameOf(primary)}, {slots}");
+            status.Show($"redis.{name}", name, $"{cluster.GetResourceName(primary)}, {slots}");
 
             // The dashboard shows URLs by default, but not these properties.
-            var url = NodeUrl.Of(cluster, primary, $"{cluster.NameOf(primary)}: {slots}");
+            var url = NodeUrl.Of(cluster, primary, $"{cluster.GetResourceName(primary)}: {slots}");
             status.Urls.Add(url with { Name = $"{RedisNodeEndpoint.Name}-{status.Urls.Count}" });
         }
 
@@ -66,8 +66,8 @@ internal sealed class ClusterHealth(RedisClusterResource cluster) : DeploymentHe
                 logger.LogInformation(
                     "Failover: {Primary} replaced {Former} as the primary of slots {Slots} "
                     + "(configuration epoch {Epoch}).",
-                    cluster.NameOf(primary),
-                    cluster.NameOf(former),
+                    cluster.GetResourceName(primary),
+                    cluster.GetResourceName(former),
                     DashboardProperty.Text(report.Slots!),
                     report.ConfigEpoch);
             }

@@ -49,7 +49,7 @@ internal sealed class RedisNodeWatcher(
             {
                 try
                 {
-                    await _deployment.Runtime.StartedAsync(_deployment.NodeOf(node), instance, stopping);
+                    await _deployment.Runtime.OnNodeStartedAsync(_deployment.NodeOf(node), instance, stopping);
                 }
                 catch (InvalidOperationException e)
                 {
@@ -89,7 +89,7 @@ internal sealed class RedisNodeWatcher(
             var role = RoleOf(node, report);
             var label = report.Slots is { Count: > 0 } slots ? $"primary of {Text(slots)}" : role;
             var type = node.Role == RedisRole.Sentinel ? "Redis Sentinel" : $"Redis {role}";
-            var problems = ProblemsOf(report);
+            var problems = FindProblems(report);
             ResourcePropertySnapshot[] properties =
             [
                 RoleProperty(role),
@@ -121,7 +121,7 @@ internal sealed class RedisNodeWatcher(
         _ => report.IsPrimary ? "primary" : "replica",
     };
 
-    private static List<string> ProblemsOf(RedisNodeReport report) => report switch
+    private static List<string> FindProblems(RedisNodeReport report) => report switch
     {
         { Reading: { } server } => [.. ServerRules.Check(server, s_limits).Select(problem => problem.Description)],
         { Sentinel.Obstacle: { } obstacle } => [$"cannot start a failover: {obstacle}"],
@@ -183,7 +183,7 @@ internal sealed class RedisNodeWatcher(
     }
 
     private string? PrimaryOf(RedisNodeReport report)
-        => _deployment.Layout.NodeAt(report.Primary) is { } node ? _deployment.NameOf(node) : report.Primary?.ToString();
+        => _deployment.Layout.NodeAt(report.Primary) is { } node ? _deployment.GetResourceName(node) : report.Primary?.ToString();
 
     private static ResourcePropertySnapshot RoleProperty(string role) => Highlighted(Role, "Role", role);
 

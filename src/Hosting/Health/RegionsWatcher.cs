@@ -40,7 +40,7 @@ internal sealed class RegionsWatcher(RedisRegionsResource regions)
     {
         try
         {
-            await regions.PreparedAsync(stopping);
+            await regions.WaitForLayoutAsync(stopping);
 
             // Bypasses the simulated link, so that the dashboard shows both regions even while the link is cut.
             var options = regions.OptionsFor(regions.ActiveRegion, linked: false);

@@ -26,16 +26,16 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
         {
             CountFailover(primary!, reports, logger);
             status = new(outage: null);
-            status.Show(DashboardProperty.Primary, "Primary", NameOf(primary));
+            status.Show(DashboardProperty.Primary, "Primary", GetName(primary));
             status.Show("redis.replicas_in_sync", "Replicas in sync", $"{report.ReplicasInSync} of {options.Replicas}");
 
             // The dashboard shows URLs by default, but not the resource types, which contain the roles.
-            status.Urls.Add(NodeUrl.Of(redis, primary!, $"{NameOf(primary)} is the primary"));
+            status.Urls.Add(NodeUrl.Of(redis, primary!, $"{GetName(primary)} is the primary"));
         }
         else
         {
             status = new("No primary");
-            status.Show(DashboardProperty.Primary, "Primary", $"none ({NameOf(primary)} does not respond)");
+            status.Show(DashboardProperty.Primary, "Primary", $"none ({GetName(primary)} does not respond)");
             status.Show("redis.replicas_in_sync", "Replicas in sync", "unknown");
         }
 
@@ -62,8 +62,8 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
             _failovers++;
             logger.LogInformation(
                 "Failover: {Primary} replaced {Former} as the primary (configuration epoch {Epoch}).",
-                NameOf(primary),
-                NameOf(_primary),
+                GetName(primary),
+                GetName(_primary),
                 reports.Values.Max(r => r?.ConfigEpoch));
         }
 
@@ -87,8 +87,8 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
         else
         {
             var link = reports[head]!.LinkUp ? "connected" : "disconnected";
-            status.Show("redis.head", "Main replica", $"{NameOf(head)}, {link}");
-            status.Urls.Add(NodeUrl.Of(redis, head, $"{NameOf(head)} replicates from {activeRegion}"));
+            status.Show("redis.head", "Main replica", $"{GetName(head)}, {link}");
+            status.Urls.Add(NodeUrl.Of(redis, head, $"{GetName(head)} replicates from {activeRegion}"));
         }
 
         status.Properties.Add(DashboardProperty.Lag(head, active.InSync));
@@ -96,5 +96,5 @@ internal sealed class SentinelDeploymentHealth(RedisSentinelResource redis) : De
         return status;
     }
 
-    private string NameOf(RedisNode? node) => node is null ? "unknown" : redis.NameOf(node);
+    private string GetName(RedisNode? node) => node is null ? "unknown" : redis.GetResourceName(node);
 }

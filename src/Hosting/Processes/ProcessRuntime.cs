@@ -34,7 +34,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
     {
         var port = NewPort();
         var resource = new RedisNodeExecutable(
-            deployment.ResourceNameOf(nodeName),
+            deployment.CreateResourceName(nodeName),
             nodeName,
             role,
             deployment,
@@ -44,7 +44,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
             .AddResource(resource)
             .WithArgs(async context =>
             {
-                await deployment.PreparedAsync(context.CancellationToken);
+                await deployment.WaitForLayoutAsync(context.CancellationToken);
                 var node = deployment.NodeOf(resource);
                 var replicaOf = await ReturningServer.ArgumentsAsync(deployment, node, context.CancellationToken);
                 foreach (var argument in RedisTopology.Arguments(node, _dataDirectory).Concat(replicaOf))
@@ -100,7 +100,7 @@ internal sealed class ProcessRuntime(string deploymentName, RedisServerBinary se
 
     public RedisAddress ReachedAt(IRedisNodeResource resource, RedisNode node) => node.Address;
 
-    public Task StartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
+    public Task OnNodeStartedAsync(RedisNode node, string instance, CancellationToken cancellationToken)
         => Task.CompletedTask;
 
     public Task KillAsync(string instance, CancellationToken cancellationToken)

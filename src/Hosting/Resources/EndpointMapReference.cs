@@ -14,7 +14,7 @@ internal sealed class EndpointMapReference(RedisDeploymentResource deployment)
 
     public async ValueTask<string?> GetValueAsync(CancellationToken cancellationToken = default)
     {
-        await deployment.PreparedAsync(cancellationToken);
+        await deployment.WaitForLayoutAsync(cancellationToken);
         return deployment.EndpointMap;
     }
 }

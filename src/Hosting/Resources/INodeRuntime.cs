@@ -56,7 +56,7 @@ internal interface INodeRuntime
 
     /// <summary>Called when an instance of a node is running, possibly several times for the same instance.</summary>
     /// <exception cref="InvalidOperationException">The instance could not be connected to the other nodes.</exception>
-    Task StartedAsync(RedisNode node, string instance, CancellationToken cancellationToken);
+    Task OnNodeStartedAsync(RedisNode node, string instance, CancellationToken cancellationToken);
 
     /// <summary>Kills an instance.</summary>
     /// <exception cref="InvalidOperationException">The instance does not exist.</exception>

@@ -26,7 +26,8 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     /// <summary>Gets the options of the nodes.</summary>
     public RedisClusterOptions Options { get; internal set; } = new();
 
-    internal override ReferenceExpression ConnectionStringFor(string? user) => ListOf(Nodes, ",topology=cluster", user);
+    internal override ReferenceExpression ConnectionStringFor(string? user)
+        => this.BuildConnectionString(Nodes, ",topology=cluster", user);
 
     internal override string TypeName => "Redis Cluster";
 
@@ -52,7 +53,7 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     {
         var options = Options with
         {
-            Password = await PasswordAsync(cancellationToken),
+            Password = await GetPasswordAsync(cancellationToken),
             ServiceUsers = Users,
             Tls = Tls,
             Bind = bind,
@@ -61,7 +62,7 @@ public sealed class RedisClusterResource : RedisDeploymentResource
     }
 
     /// <summary>Forms the cluster, because its nodes do not discover each other automatically.</summary>
-    internal override async Task JoinAsync(ILogger logger, CancellationToken stopping)
+    internal override async Task JoinNodesAsync(ILogger logger, CancellationToken stopping)
     {
         var lastProblem = "";
         while (!stopping.IsCancellationRequested)

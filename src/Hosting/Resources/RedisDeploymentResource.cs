@@ -19,6 +19,9 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         States = new NodeStates(runtime.InstanceProperty);
     }
 
+    /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
+    public IReadOnlyList<IRedisNodeResource> Nodes { get; internal set; } = [];
+
     /// <summary>Gets the parameter with the password of all nodes; null if there is none.</summary>
     public ParameterResource? PasswordParameter { get; internal set; }
 
@@ -30,6 +33,13 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// exists while the application is running.
     /// </summary>
     public string? CaFile => Tls?.CaFile;
+
+    /// <inheritdoc/>
+    public ReferenceExpression ConnectionStringExpression
+        => Published?.ConnectionStringExpression ?? ConnectionStringFor(null);
+
+    /// <summary>Gets or sets the connection string that replaces the nodes in publish mode; null in run mode.</summary>
+    internal IResourceWithConnectionString? Published { get; set; }
 
     /// <summary>Gets or sets the certificates from the application's developer; null if new ones are created at each start.</summary>
     internal RedisTls? GivenTls { get; set; }
@@ -49,25 +59,21 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         }
     }
 
-    /// <summary>Gets the nodes, in the order in which they start for the first time.</summary>
-    public IReadOnlyList<IRedisNodeResource> Nodes { get; internal set; } = [];
-
-    /// <inheritdoc/>
-    public ReferenceExpression ConnectionStringExpression
-        => Published?.ConnectionStringExpression ?? ConnectionStringFor(null);
-
-    /// <summary>Gets or sets the connection string that replaces the nodes in publish mode; null in run mode.</summary>
-    internal IResourceWithConnectionString? Published { get; set; }
-
     /// <summary>Gets the additional Redis users, which were added with <see cref="RedisDeploymentBuilderExtensions.WithUser"/>.</summary>
     internal IReadOnlyList<RedisUser> Users { get; set; } = [];
+
+    /// <summary>Gets the secret from which the passwords of the users are derived; null if there is none.</summary>
+    internal virtual ParameterResource? UserSecret => PasswordParameter;
+
+    /// <summary>Gets the Redis user for services that do not select one; null if they use the password of all nodes.</summary>
+    internal virtual string? DefaultUser => null;
+
+    /// <summary>Gets or sets a value indicating whether the data and the roles are kept after the application has stopped.</summary>
+    internal bool KeepsData { get; set; }
 
     internal INodeRuntime Runtime { get; }
 
     internal NodeStates States { get; }
-
-    /// <summary>Gets or sets a value indicating whether the data and the roles are kept after the application has stopped.</summary>
-    internal bool KeepsData { get; set; }
 
     /// <summary>Gets the resource type for the dashboard.</summary>
     internal abstract string TypeName { get; }
@@ -90,6 +96,19 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
     /// <exception cref="InvalidOperationException">The application has not started yet, so the addresses are unknown.</exception>
     internal abstract DeploymentProbe Probe { get; }
 
+    /// <summary>
+    /// Gets the value of <see cref="EndpointMapReference"/>; null if this machine reaches the nodes at their own addresses.
+    /// </summary>
+    internal string? EndpointMap => NodesReachEachOther && Runtime.HasOwnAddresses
+        ? string.Join(',', Layout.Nodes.Select(node => $"{node.Address}={ReachedAt(node)}"))
+        : null;
+
+    IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
+        => Published is null ? this.BuildConnectionProperties(null) : [];
+
+    /// <summary>Returns the connection string for a user; null means the default user.</summary>
+    internal abstract ReferenceExpression ConnectionStringFor(string? user);
+
     /// <summary>Creates the nodes with their final addresses and options.</summary>
     /// <param name="place">Returns the address for a node with the given name and role.</param>
     /// <param name="busPort">Returns the cluster bus port for a node with the given name.</param>
@@ -101,25 +120,6 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         string? bind,
         CancellationToken cancellationToken);
 
-    /// <summary>Completes the deployment after its nodes have started.</summary>
-    internal virtual Task JoinAsync(ILogger logger, CancellationToken stopping) => Task.CompletedTask;
-
-    /// <summary>Returns the password of all nodes; null if there is none.</summary>
-    private protected async Task<string?> PasswordAsync(CancellationToken cancellationToken)
-        => PasswordParameter is { } parameter ? await parameter.GetValueAsync(cancellationToken) : null;
-
-    /// <summary>Gets the secret from which the passwords of the users are derived; null if there is none.</summary>
-    internal virtual ParameterResource? UserSecret => PasswordParameter;
-
-    /// <summary>Gets the Redis user for services that do not select one; null if they use the password of all nodes.</summary>
-    private protected virtual string? DefaultUser => null;
-
-    /// <summary>Returns the connection string for a user; null means the default user.</summary>
-    internal abstract ReferenceExpression ConnectionStringFor(string? user);
-
-    internal Task<NodeLayout> PreparedAsync(CancellationToken cancellationToken)
-        => _layout.Task.WaitAsync(cancellationToken);
-
     internal void SetLayout(NodeLayout layout)
     {
         if (TlsEnabled && GivenTls is null)
@@ -129,6 +129,14 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
 
         _layout.TrySetResult(layout);
     }
+
+    internal void SetFailure(Exception reason) => _layout.TrySetException(reason);
+
+    internal Task<NodeLayout> WaitForLayoutAsync(CancellationToken cancellationToken)
+        => _layout.Task.WaitAsync(cancellationToken);
+
+    /// <summary>Joins the started nodes into a cluster. Other deployments need no such step.</summary>
+    internal virtual Task JoinNodesAsync(ILogger logger, CancellationToken stopping) => Task.CompletedTask;
 
     /// <summary>Removes everything that was created for this run. Called after the application has stopped.</summary>
     internal async Task CleanUpAsync()
@@ -141,88 +149,20 @@ public abstract class RedisDeploymentResource : Resource, IResourceWithConnectio
         await Runtime.CleanUpAsync(this);
     }
 
-    internal void SetFailure(Exception reason) => _layout.TrySetException(reason);
-
     internal IRedisNodeResource ResourceOf(RedisNode node) => Nodes.First(n => n.NodeName == node.Name);
 
-    /// <summary>Returns the name of a node's resource.</summary>
-    internal string NameOf(RedisNode node) => ResourceOf(node).Name;
-
-    /// <summary>Returns a name such as <c>cache-1</c> for a server, or <c>cache-sentinel-1</c> and <c>cache-shard-1-1</c>.</summary>
-    internal string ResourceNameOf(string nodeName)
-        => nodeName.Split('-') is ["redis" or "lock", var number] ? $"{Name}-{number}" : $"{Name}-{nodeName}";
-
     internal RedisNode NodeOf(IRedisNodeResource resource) => Layout.Nodes.First(n => n.Name == resource.NodeName);
+
+    internal string GetResourceName(RedisNode node) => ResourceOf(node).Name;
+
+    /// <summary>Creates the resource name for a new node, such as <c>cache-1</c> or <c>cache-sentinel-1</c>.</summary>
+    internal string CreateResourceName(string nodeName)
+        => nodeName.Split('-') is ["redis" or "lock", var number] ? $"{Name}-{number}" : $"{Name}-{nodeName}";
 
     /// <summary>Returns the address at which this machine reaches a node.</summary>
     internal RedisAddress ReachedAt(RedisNode node) => Runtime.ReachedAt(ResourceOf(node), node);
 
-    /// <summary>
-    /// Gets the value of <see cref="EndpointMapReference"/>; null if this machine reaches the nodes at their own addresses.
-    /// </summary>
-    internal string? EndpointMap => NodesReachEachOther && Runtime.HasOwnAddresses
-        ? string.Join(',', Layout.Nodes.Select(node => $"{node.Address}={ReachedAt(node)}"))
-        : null;
-
-    /// <summary>Returns a connection string that lists the given nodes, with credentials and TLS settings if there are any.</summary>
-    private protected ReferenceExpression ListOf(IEnumerable<IRedisNodeResource> nodes, string suffix, string? user)
-    {
-        var builder = new ReferenceExpressionBuilder();
-        foreach (var node in nodes)
-        {
-            if (!builder.IsEmpty)
-            {
-                builder.AppendLiteral(",");
-            }
-
-            // Uses the IP address, because a host name can have several, and Redis listens on only one of them.
-            var host = node.PrimaryEndpoint.Property(EndpointProperty.IPV4Host);
-            var port = node.PrimaryEndpoint.Property(EndpointProperty.Port);
-            builder.Append($"{host}:{port}");
-        }
-
-        builder.AppendLiteral(suffix);
-        if ((user ?? DefaultUser) is { } name)
-        {
-            builder.AppendLiteral($",user={name},password=");
-            builder.Append($"{new UserPasswordReference(UserSecret!, name)}");
-        }
-        else if (PasswordParameter is not null)
-        {
-            builder.Append($",password={PasswordParameter}");
-        }
-
-        if (Tls is { } tls)
-        {
-            builder.AppendLiteral(tls.Suffix);
-        }
-
-        return builder.Build();
-    }
-
-    IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
-        => Published is null ? ConnectionProperties(null) : [];
-
-    internal IEnumerable<KeyValuePair<string, ReferenceExpression>> ConnectionProperties(string? user)
-    {
-        if (user is not null)
-        {
-            yield return new("Username", ReferenceExpression.Create($"{user}"));
-            yield return new("Password", ReferenceExpression.Create($"{new UserPasswordReference(UserSecret!, user)}"));
-        }
-        else if (PasswordParameter is not null)
-        {
-            yield return new("Password", ReferenceExpression.Create($"{PasswordParameter}"));
-        }
-
-        if (Tls is { IsTrustedAlready: false } tls)
-        {
-            yield return new("CaFile", ReferenceExpression.Create($"{tls.CaFile}"));
-        }
-
-        if (NodesReachEachOther && Runtime.HasOwnAddresses)
-        {
-            yield return new("EndpointMap", ReferenceExpression.Create($"{new EndpointMapReference(this)}"));
-        }
-    }
+    /// <summary>Returns the password of all nodes; null if there is none.</summary>
+    private protected async Task<string?> GetPasswordAsync(CancellationToken cancellationToken)
+        => PasswordParameter is { } parameter ? await parameter.GetValueAsync(cancellationToken) : null;
 }

@@ -73,11 +73,11 @@ public sealed class RedisRegionsResource : Resource, IResourceWithWaitSupport
     }
 
     /// <summary>Waits until all nodes have addresses.</summary>
-    internal Task PreparedAsync(CancellationToken cancellationToken)
+    internal Task WaitForLayoutAsync(CancellationToken cancellationToken)
         => Task.WhenAll(
-            Active.PreparedAsync(cancellationToken),
-            Standby.PreparedAsync(cancellationToken),
-            Witnesses.PreparedAsync(cancellationToken));
+            Active.WaitForLayoutAsync(cancellationToken),
+            Standby.WaitForLayoutAsync(cancellationToken),
+            Witnesses.WaitForLayoutAsync(cancellationToken));
 
     /// <summary>Returns the configuration settings for a process in a region.</summary>
     /// <param name="region">The region of the process.</param>

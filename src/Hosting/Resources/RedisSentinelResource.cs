@@ -18,8 +18,8 @@ public sealed class RedisSentinelResource : RedisTopologyResource
     }
 
     internal override ReferenceExpression ConnectionStringFor(string? user) => Options.Sentinels > 0
-        ? ListOf(Nodes.Where(n => n.FirstRole == RedisRole.Sentinel), $",serviceName={Options.ServiceName}", user)
-        : ListOf(Nodes, "", user);
+        ? this.BuildConnectionString(Nodes.Where(n => n.FirstRole == RedisRole.Sentinel), $",serviceName={Options.ServiceName}", user)
+        : this.BuildConnectionString(Nodes, "", user);
 
     /// <summary>Gets the regions if this deployment is one of them; otherwise, null.</summary>
     public RedisRegionsResource? Regions { get; internal set; }
@@ -32,7 +32,7 @@ public sealed class RedisSentinelResource : RedisTopologyResource
 
     internal override ParameterResource? UserSecret => Secret ?? PasswordParameter;
 
-    private protected override string? DefaultUser => Secret is null ? null : RedisRegionUsers.Application;
+    internal override string? DefaultUser => Secret is null ? null : RedisRegionUsers.Application;
 
     private protected override async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
     {
@@ -49,7 +49,7 @@ public sealed class RedisSentinelResource : RedisTopologyResource
             return options;
         }
 
-        await Regions.Active.PreparedAsync(cancellationToken);
+        await Regions.Active.WaitForLayoutAsync(cancellationToken);
         var active = Regions.Active.Topology;
         var primary = Regions.LinkTo(active.Primary.Address);
         return options with { Standby = new RedisStandby(primary, active.Options.Users!) };

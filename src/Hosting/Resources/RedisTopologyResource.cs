@@ -38,7 +38,7 @@ public abstract class RedisTopologyResource : RedisDeploymentResource
     private protected virtual async Task<RedisTopologyOptions> StartOptionsAsync(CancellationToken cancellationToken)
         => Options with
         {
-            Password = await PasswordAsync(cancellationToken),
+            Password = await GetPasswordAsync(cancellationToken),
             ServiceUsers = Users,
             Tls = Tls,
         };

@@ -23,7 +23,7 @@ public sealed class RedlockNodesResource : RedisTopologyResource
         };
     }
 
-    internal override ReferenceExpression ConnectionStringFor(string? user) => ListOf(Nodes, "", user);
+    internal override ReferenceExpression ConnectionStringFor(string? user) => this.BuildConnectionString(Nodes, "", user);
 
     internal override string TypeName => "Redlock nodes";
 

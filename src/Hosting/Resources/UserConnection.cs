@@ -22,5 +22,5 @@ internal sealed class UserConnection(
     string IManifestExpressionProvider.ValueExpression => ConnectionStringExpression.ValueExpression;
 
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties()
-        => published is null ? deployment.ConnectionProperties(user) : [];
+        => published is null ? deployment.BuildConnectionProperties(user) : [];
 }

@@ -200,9 +200,9 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         var folder = Path.GetFullPath(parse.GetRequiredValue(_to));
         var region = await ChooseRegionAsync(parse, cancellationToken);
         await using var regions = OperatorIn(region, parse);
-        var backup = await regions.BackupAsync(region, folder, Progress(parse, "bytes"), cancellationToken);
+        var backup = await regions.BackupAsync(region, folder, CreateProgressWriter(parse, "bytes"), cancellationToken);
 
-        var duration = Seconds(Stopwatch.GetElapsedTime(started));
+        var duration = ToSeconds(Stopwatch.GetElapsedTime(started));
         var json = new
         {
             backup.Region,
@@ -226,7 +226,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
     {
         var started = Stopwatch.GetTimestamp();
         var result = await RestoreKeysAsync(parse, cancellationToken);
-        var duration = Seconds(Stopwatch.GetElapsedTime(started));
+        var duration = ToSeconds(Stopwatch.GetElapsedTime(started));
         var violations = await CheckDataAsync(result.Region, parse, cancellationToken);
 
         var json = new
@@ -235,7 +235,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             result.Epoch,
             result.Keys,
             result.Replicas,
-            RefusedSeconds = Seconds(result.Duration),
+            RefusedSeconds = ToSeconds(result.Duration),
             DurationSeconds = duration,
             violations,
         };
@@ -246,7 +246,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             _ => $"The data is inconsistent:\n  {string.Join("\n  ", violations)}",
         };
         var text = $"Restored {result.Keys} keys to {result.Region} and its {result.Replicas} replicas "
-            + $"within {duration} s. Services could not write for {Seconds(result.Duration)} s.\n{verdict}";
+            + $"within {duration} s. Services could not write for {ToSeconds(result.Duration)} s.\n{verdict}";
         parse.Write(json, text);
         return violations is { Count: > 0 } ? ExitCode.ProblemsFound : ExitCode.Success;
     }
@@ -264,7 +264,7 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
         var active = status.ActiveRegion
             ?? throw new RegionException("No region is active. Wait for an agent to activate one, or promote one.");
         await using var regions = OperatorIn(active, parse);
-        return await regions.RestoreAsync(loaded, Progress(parse, "keys"), cancellationToken);
+        return await regions.RestoreAsync(loaded, CreateProgressWriter(parse, "keys"), cancellationToken);
     }
 
     /// <summary>Returns the inconsistencies in the restored data; null if there is no check.</summary>
@@ -298,8 +298,8 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             result.Region,
             result.Epoch,
             Primary = EndPointCollection.ToString(result.Primary),
-            HeldSeconds = Seconds(result.Held),
-            DurationSeconds = Seconds(result.Duration),
+            HeldSeconds = ToSeconds(result.Held),
+            DurationSeconds = ToSeconds(result.Duration),
         };
         var text = $"{result.Region} is the active region, epoch {result.Epoch}. Its primary is {json.Primary}. "
             + $"The operation took {json.DurationSeconds} s. Services could not write for {json.HeldSeconds} s.";
@@ -352,11 +352,11 @@ internal sealed class RegionCommands(TextReader input, RegionCheck? check)
             options.Name = region;
         }
 
-        return new RegionOperator(options, logger: Progress(parse, unit: ""));
+        return new RegionOperator(options, logger: CreateProgressWriter(parse, unit: ""));
     }
 
-    private static ProgressWriter Progress(ParseResult parse, string unit)
+    private static ProgressWriter CreateProgressWriter(ParseResult parse, string unit)
         => new(parse.InvocationConfiguration.Error, unit);
 
-    private static double Seconds(TimeSpan time) => Math.Round(time.TotalSeconds, 3);
+    private static double ToSeconds(TimeSpan time) => Math.Round(time.TotalSeconds, 3);
 }

@@ -18,7 +18,7 @@ public sealed class OneTransactionTests(RedisFixture redis) : IClassFixture<Redi
     [InlineData(409)]
     [InlineData(429)]
     [InlineData(0)]
-    public async Task Simultaneous_duplicates_get_the_response_of_the_one_that_commits(int statusIfTaken)
+    public async Task Simultaneous_duplicate_requests_all_get_the_same_committed_response(int statusIfTaken)
     {
         await using var app = await StartAsync(async (IIdempotentRequest request) =>
         {

@@ -16,7 +16,7 @@ public sealed class MovingSlotTests(ClusterFixture redis) : IClassFixture<Cluste
         var from = await redis.Cluster.PrimaryOfAsync(slot);
         var to = redis.Cluster.Topology.Primaries.First(primary => primary != from);
 
-        await redis.Cluster.Control.MoveSlotAsync(slot, from, to, default, keys: 1);
+        await redis.Cluster.MoveSlotPartlyAsync(slot, from, to);
 
         await host.UntilHealthAsync("redis", HealthStatus.Degraded, $"Slot {slot}: moving key by key");
         var errors = await Task.WhenAll(

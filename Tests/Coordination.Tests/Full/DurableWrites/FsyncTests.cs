@@ -15,7 +15,7 @@ public sealed class FsyncTests
     private static readonly bool s_supported = RedisServerBinary.Find().Version >= new Version(7, 2);
 
     [Fact]
-    public async Task Fsync_write_either_reaches_the_disk_or_is_rejected_with_a_reason()
+    public async Task Fsync_write_succeeds_only_if_the_servers_can_confirm_that_it_is_on_disk()
     {
         await using var own = await OwnServers.StartAsync(new RedisTopologyOptions { Replicas = 1, Sentinels = 0,
             Persistence = RedisPersistence.AofAlways });

@@ -37,7 +37,7 @@ public sealed class LeaseWaitingTests(RedisFixture redis) : IClassFixture<RedisF
     }
 
     [Fact]
-    public async Task Wait_that_times_out_returns_null_or_throws()
+    public async Task After_the_wait_timeout_TryAcquire_returns_null_and_Acquire_throws()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var held = await client.Leases.AcquireAsync("timeout", s_long);

@@ -55,7 +55,7 @@ public sealed class PlannedSwitchoverTests(SentinelFixture redis)
     }
 
     [Fact]
-    public async Task Command_paused_by_two_switchovers_can_be_cancelled_or_resumes_after_both()
+    public async Task Command_waits_for_both_of_two_overlapping_switchovers_unless_it_is_cancelled()
     {
         await using var client = await TestClient.ConnectAsync(redis.ConnectionString);
         await using var writer = client.CreateWriter();

@@ -17,7 +17,7 @@ public sealed partial class RollingDeploymentTests(RedisFixture redis, ITestOutp
     /// second instance waits only 3 s for it when it stops. The test takes ten minutes, or as long as <c>JOB_MINUTES</c> specifies.
     /// </summary>
     [Fact]
-    public async Task Each_job_run_finishes_once_or_is_reported_during_a_rolling_deployment()
+    public async Task Rolling_deployment_never_repeats_or_silently_loses_a_job_run()
     {
         var minutes = double.Parse(Environment.GetEnvironmentVariable("JOB_MINUTES") ?? "10", CultureInfo.InvariantCulture);
         var (finished, running, overlaps) = (new ConcurrentQueue<int>(), 0, 0);

@@ -12,12 +12,12 @@ public sealed class RedisUnavailableException : CoordinationException
         : base(
             WriteOutcome.NotApplied,
             FailureCause.Outage,
-            $"No primary accepted the command, so it was not applied: {Reason(innerException)}",
+            $"No primary accepted the command, so it was not applied: {FindReason(innerException)}",
             innerException)
     {
     }
 
-    private static string? Reason(Exception? exception)
+    private static string? FindReason(Exception? exception)
     {
         // While the server rejects the password, the client reports commands that time out.
         for (var cause = exception; cause is not null; cause = cause.InnerException)

@@ -32,7 +32,7 @@ internal sealed class NodeFields
     public IEnumerable<NodeFields> Replicas => _fields
         .Where(entry => entry.Key.StartsWith("slave", StringComparison.Ordinal))
         .Where(entry => entry.Value.StartsWith("ip=", StringComparison.Ordinal))
-        .Select(entry => new NodeFields(Pairs(entry.Value.Split(','), '=')));
+        .Select(entry => new NodeFields(SplitPairs(entry.Value.Split(','), '=')));
 
     /// <exception cref="IOException">The reply does not contain this field.</exception>
     public string this[string name]
@@ -41,7 +41,7 @@ internal sealed class NodeFields
     /// <summary>Parses a reply to <c>INFO</c>. Modules can repeat a field; only its first occurrence is used.</summary>
     public static NodeFields OfInfo(string info)
     {
-        var fields = Pairs(info.Split("\r\n"), ':');
+        var fields = SplitPairs(info.Split("\r\n"), ':');
         return new NodeFields(fields.DistinctBy(field => field.Key));
     }
 
@@ -79,7 +79,7 @@ internal sealed class NodeFields
         return seconds is >= 0 and < MaxSeconds ? TimeSpan.FromSeconds(seconds.Value) : null;
     }
 
-    private static IEnumerable<KeyValuePair<string, string>> Pairs(string[] texts, char separator)
+    private static IEnumerable<KeyValuePair<string, string>> SplitPairs(string[] texts, char separator)
         => texts
             .Select(text => text.Split(separator, 2))
             .Where(pair => pair.Length == 2)

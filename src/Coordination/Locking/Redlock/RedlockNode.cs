@@ -27,8 +27,8 @@ internal sealed class RedlockNode : IAsyncDisposable
     // Limits memory use during a long outage. Further leases are not released, but expire on their own.
     private const int MaxPendingReleases = 1000;
 
-    private static readonly RedisScript s_grant = RedisScript.Load<RedlockNode>("redlock-grant");
-    private static readonly RedisScript s_release = RedisScript.Load<RedlockNode>("redlock-release");
+    private static readonly RedisScript s_grantScript = RedisScript.Load<RedlockNode>("redlock-grant");
+    private static readonly RedisScript s_releaseScript = RedisScript.Load<RedlockNode>("redlock-release");
     private static readonly TimeSpan s_retryInterval = TimeSpan.FromMilliseconds(200);
 
     private readonly ConfigurationOptions _options;
@@ -75,7 +75,7 @@ internal sealed class RedlockNode : IAsyncDisposable
         _grant = string.Create(
             CultureInfo.InvariantCulture,
             $"-- In the cache of a process that may vote; minimum age {MinAge.TotalMilliseconds:0} "
-            + $"ms.\n{s_grant.Text}");
+            + $"ms.\n{s_grantScript.Text}");
         _admission = Background.Run(() => KeepAdmittedAsync(_stopping.Token));
     }
 
@@ -157,7 +157,7 @@ internal sealed class RedlockNode : IAsyncDisposable
             if (connection is { IsConnected: true })
             {
                 var primary = new RedisPrimary(() => connection, () => _options);
-                await primary.EvaluateAsync(s_release, keys, arguments).ConfigureAwait(false);
+                await primary.EvaluateAsync(s_releaseScript, keys, arguments).ConfigureAwait(false);
                 return true;
             }
         }

@@ -30,14 +30,14 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
         => new(Nodes, KeysOf(resource), [owner, (long)ttl.TotalMilliseconds, fencingToken]);
 
     /// <summary>Waits until a majority has granted the lease, or until a majority is no longer possible.</summary>
-    public async Task<RedlockOutcome> OutcomeAsync(
+    public async Task<RedlockOutcome> WaitForOutcomeAsync(
         RedlockRound round,
         TimeSpan ttl,
         CancellationToken cancellationToken)
     {
         // If the TTL is shorter than the node timeout, the nodes must reply within the TTL.
         var timeout = ttl < _nodeTimeout ? ttl : _nodeTimeout;
-        var isDecided = await round.Quorum.DecidedAsync(timeout, _clock, cancellationToken).ConfigureAwait(false);
+        var isDecided = await round.Quorum.WaitForDecisionAsync(timeout, _clock, cancellationToken).ConfigureAwait(false);
         return round.Count(waited: isDecided ? null : timeout);
     }
 
@@ -78,7 +78,7 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
             _ = ReleaseOneAsync(node);
         }
 
-        var isDecided = await quorum.DecidedAsync(_nodeTimeout, _clock, CancellationToken.None).ConfigureAwait(false);
+        var isDecided = await quorum.WaitForDecisionAsync(_nodeTimeout, _clock, CancellationToken.None).ConfigureAwait(false);
         return isDecided && quorum.IsReached;
 
         async Task ReleaseOneAsync(RedlockNode node)
@@ -92,7 +92,7 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
     /// Waits until the provider has tried to connect to all nodes. After the node timeout, it is enough if a majority
     /// is ready. Later calls return immediately.
     /// </summary>
-    public async ValueTask FirstContactAsync(CancellationToken cancellationToken)
+    public async ValueTask WaitForFirstContactAsync(CancellationToken cancellationToken)
     {
         if (_wereContacted)
         {
@@ -105,7 +105,7 @@ internal sealed class RedlockNodeSet : IAsyncDisposable
         if (await Task.WhenAny(all, timeout).ConfigureAwait(false) != all)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            await quorum.DecidedAsync(_nodeTimeout + TimeSpan.FromSeconds(2), _clock, cancellationToken)
+            await quorum.WaitForDecisionAsync(_nodeTimeout + TimeSpan.FromSeconds(2), _clock, cancellationToken)
                 .ConfigureAwait(false);
         }
 
@@ -340,7 +340,7 @@ internal sealed class RedlockQuorum(int voters)
     }
 
     /// <returns>true if the vote was decided; false if the timeout expired first.</returns>
-    public async Task<bool> DecidedAsync(TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
+    public async Task<bool> WaitForDecisionAsync(TimeSpan timeout, TimeProvider clock, CancellationToken cancellationToken)
     {
         await _decided.Task.WaitAsync(timeout, clock, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

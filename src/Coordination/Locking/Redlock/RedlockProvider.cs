@@ -121,7 +121,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
     private async Task<ILease?> AcquireAsync(Request request, Activity? activity, CancellationToken cancellationToken)
     {
         activity?.SetTag("redis.lock.nodes", NodeSet.Nodes.Count);
-        await NodeSet.FirstContactAsync(cancellationToken).ConfigureAwait(false);
+        await NodeSet.WaitForFirstContactAsync(cancellationToken).ConfigureAwait(false);
         var start = _clock.GetTimestamp();
         var mayWait = request.Options.Wait > TimeSpan.Zero;
         try
@@ -259,7 +259,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
             var isDone = false;
             try
             {
-                var outcome = await NodeSet.OutcomeAsync(round, options.Ttl, cancellationToken).ConfigureAwait(false);
+                var outcome = await NodeSet.WaitForOutcomeAsync(round, options.Ttl, cancellationToken).ConfigureAwait(false);
                 activity?.SetTag("redis.lock.nodes.granted", outcome.Granted);
                 activity?.SetTag("redis.lock.nodes.held", outcome.Held);
                 activity?.SetTag("redis.lock.nodes.failed", outcome.Errors.Count);
@@ -341,7 +341,7 @@ public sealed class RedlockProvider : ILeaseProvider, IAsyncDisposable
         protected override async Task<bool> RenewAsync()
         {
             var round = provider.NodeSet.Ask(Resource, Owner, Options.Ttl, FencingToken);
-            var outcome = await provider.NodeSet.OutcomeAsync(round, Options.Ttl, CancellationToken.None)
+            var outcome = await provider.NodeSet.WaitForOutcomeAsync(round, Options.Ttl, CancellationToken.None)
                 .ConfigureAwait(false);
             if (round.Quorum.IsReached)
             {

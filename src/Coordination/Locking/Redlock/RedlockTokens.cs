@@ -39,7 +39,7 @@ internal sealed class RedlockTokens(TimeProvider clock)
         while (true)
         {
             var last = Volatile.Read(ref _last);
-            var next = Math.Max(last + 1, Microseconds() + Volatile.Read(ref _ahead));
+            var next = Math.Max(last + 1, GetUnixMicroseconds() + Volatile.Read(ref _ahead));
             if (next <= above)
             {
                 // Use this token only for this lease, because other leases do not need such a high one.
@@ -56,7 +56,7 @@ internal sealed class RedlockTokens(TimeProvider clock)
     /// <summary>Records that another client's clock is ahead, so that the next proposals are high enough.</summary>
     public void Learn(long seen)
     {
-        var ahead = seen - Microseconds();
+        var ahead = seen - GetUnixMicroseconds();
         if (ahead > MaxAhead)
         {
             return;
@@ -70,5 +70,5 @@ internal sealed class RedlockTokens(TimeProvider clock)
         }
     }
 
-    private long Microseconds() => (clock.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
+    private long GetUnixMicroseconds() => (clock.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond;
 }
