@@ -46,7 +46,7 @@ internal sealed class ServerHealthCheck(
             return HealthCheckResult.Unhealthy(description, data: data);
         }
 
-        var problems = servers.SelectMany(ProblemsOf).ToList();
+        var problems = servers.SelectMany(FindProblems).ToList();
         return problems.Count == 0
             ? HealthCheckResult.Healthy(data: data)
             : HealthCheckResult.Degraded(string.Join(' ', problems), data: data);

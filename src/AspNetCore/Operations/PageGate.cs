@@ -98,7 +98,9 @@ internal sealed class PageGate(OperatorPageOptions options, ILoggerFactory logge
     public RequestDelegate CreateHandler<TRequest, TResult>(Func<TRequest, CancellationToken, Task<TResult>> actAsync)
         where TRequest : class
     {
-        return context => RespondAsync(context, () => RunActionAsync(context, actAsync));
+        return HandleAsync;
+
+        Task HandleAsync(HttpContext context) => RespondAsync(context, () => RunActionAsync(context, actAsync));
     }
 
     private static IResult FindFile(HttpRequest request)

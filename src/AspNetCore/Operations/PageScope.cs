@@ -44,7 +44,7 @@ internal sealed class PageScope
             var reported = Instances.SelectMany(instance => instance.Jobs);
             return new RecurringJobs(_root.JobService, _root.JobStore, _root.Backend.JobClock)
             {
-                OfOtherServices = reported.Select(DefinitionOf),
+                OfOtherServices = reported.Select(GetJobDefinition),
             };
         }
     }
