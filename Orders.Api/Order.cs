@@ -43,8 +43,11 @@ internal enum OrderTrigger
     CancelledByOperator,
 }
 
-/// <summary>A status that an order has reached.</summary>
-internal sealed record OrderStep(OrderStatus Status, DateTimeOffset At);
+/// <summary>A status that an order has reached. If the order has ended unpaid, operators can read the reason here.</summary>
+internal sealed record OrderStep(
+    OrderStatus Status,
+    DateTimeOffset At,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Reason = null);
 
 /// <summary>An order after a trigger, and the events to publish.</summary>
 internal sealed record OrderChange(Order Order, params object[] Events);
@@ -83,7 +86,7 @@ internal sealed record Order(
     /// <summary>Returns the stand-in for an order that does not exist. Once it is stored, that order can no longer be placed.</summary>
     public static Order Missing(string orderId, DateTimeOffset now)
     {
-        var cancelled = new OrderStep(OrderStatus.Cancelled, now);
+        var cancelled = new OrderStep(OrderStatus.Cancelled, now, "The order was never placed, or has been deleted.");
         return new Order(orderId, UserId: null, Lines: [], Steps: [cancelled]);
     }
 
@@ -131,11 +134,11 @@ internal sealed record Order(
             case OrderTrigger.PaymentAuthorised:
                 return Confirm(now);
             case OrderTrigger.PaymentDeclined:
-                return End(OrderStatus.Rejected, OrderEmails.Declined(this), now);
+                return End(OrderStatus.Rejected, "The payment was declined.", OrderEmails.Declined(this), now);
             case OrderTrigger.PaymentOverdue:
-                return End(OrderStatus.Cancelled, OrderEmails.Overdue(this), now);
+                return End(OrderStatus.Cancelled, "No payment arrived in time.", OrderEmails.Overdue(this), now);
             case OrderTrigger.CancelledByOperator:
-                return End(OrderStatus.Cancelled, OrderEmails.Cancelled(this), now);
+                return End(OrderStatus.Cancelled, "An operator cancelled the order.", OrderEmails.Cancelled(this), now);
             default:
                 return new OrderChange(this);
         }
@@ -148,16 +151,16 @@ internal sealed record Order(
         return new OrderChange(confirmed, paid, OrderEmails.Confirmed(this));
     }
 
-    private OrderChange End(OrderStatus status, EmailRequested email, DateTimeOffset now)
+    private OrderChange End(OrderStatus status, string reason, EmailRequested email, DateTimeOffset now)
     {
         var skus = Lines.Select(line => line.Sku).ToList();
         var ended = new OrderEnded(OrderId, skus);
-        return new OrderChange(To(status, now), ended, email);
+        return new OrderChange(To(status, now, reason), ended, email);
     }
 
-    private Order To(OrderStatus status, DateTimeOffset now)
+    private Order To(OrderStatus status, DateTimeOffset now, string? reason = null)
     {
-        var step = new OrderStep(status, now);
+        var step = new OrderStep(status, now, reason);
         return this with { Steps = [.. Steps, step] };
     }
 }

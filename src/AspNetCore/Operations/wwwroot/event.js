@@ -12,8 +12,10 @@ export const badgeOf = row => row.state === "pending" && row.error ? badge("warn
 
 export const typeOf = row => row.fields.find(field => field.name === "event_type")?.value.slice(0, 100) || "Event without a type";
 
+const shortened = text => text.length > 80 ? `${text.slice(0, 80)}…` : text;
+
 export const payloadOf = row => h("code.line", row.fields.filter(field => !field.isMetadata && field.name !== "is_partial")
-  .map(field => [h("i", `${field.name}: `), `${field.value.slice(0, 80)} `]));
+  .map(field => [h("i", `${field.name}: `), `${shortened(field.value)} `]));
 
 export const facts = pairs =>
   h("dl", pairs.filter(([, value]) => value != null).map(([name, value]) => [h("dt", name), h("dd", value)]));
@@ -73,7 +75,7 @@ function openDrawer(row, overview, remove) {
         "The timer was cancelled.", "danger")),
     facts([["State", badgeOf(row)], ["Stream", row.stream], ["Group", row.group], ["Id", row.id],
       [{ dead: "Given up", scheduled: "Due" }[row.state] ?? "Appended", exactTime(row.at)],
-      ["Deliveries", row.deliveries == null ? null : number(row.deliveries)], ["Consumer", row.consumer],
+      ["Attempts so far", row.deliveries == null ? null : number(row.deliveries)], ["Consumer", row.consumer],
       ["Trace", overview.traceUrl && /^[0-9a-f]{32}$/.test(row.traceId)
         ? h("a", { href: overview.traceUrl + row.traceId, target: "_blank", rel: "noreferrer" }, row.traceId) : row.traceId]]),
     h("h3", "Payload"), h("div.fields", fields(false)),

@@ -6,6 +6,7 @@ import { jobProblem, readJobs } from "./jobs.js";
 import { instancesOf, serviceFindings } from "./services.js";
 
 const maxSamples = 90;
+const maxErrors = 3;
 const lateSeconds = 30;
 const samples = new Map();
 
@@ -25,16 +26,19 @@ export function recordSample(state) {
 
 export function overview(root, parameters, signal) {
   let others = [];
+  let errors = new Map();
   return async state => {
     // Redis can fail for some queries only, so show the streams without waiting for the rest.
-    if (!root.hasChildNodes()) draw(root, state, others, false);
+    if (!root.hasChildNodes()) draw(root, state, errors, others, false);
     others = await otherFindings(state, signal).catch(error => [["bad", `Jobs and servers cannot be read: ${error.message}`, "#servers"]]);
-    if (!signal.aborted) draw(root, state, others, true);
+    errors = await lastErrors(state, signal);
+    if (!signal.aborted) draw(root, state, errors, others, true);
   };
 }
 
-function draw(root, state, others, isComplete) {
-  const [groups, findings] = [groupsOf(state), [...serviceFindings(state), ...streamFindings(state), ...others]];
+function draw(root, state, errors, others, isComplete) {
+  const groups = groupsOf(state);
+  const findings = [...serviceFindings(state), ...streamFindings(state, errors), ...others];
   // A zero would look healthy while Redis is unavailable.
   const figureOf = value => !state.streams.some(stream => stream.error) ? number(value) : value > 0 ? `${number(value)}+` : "?";
   const tile = (title, name, value, explanation) => h(`a.card.tile${name === "dead" && value > 0 ? ".alarm" : ""}`,
@@ -108,14 +112,27 @@ function conditionOf(group) {
   return group.lag !== 0 || group.pending > 0 ? ["info", "Working"] : ["good", "Up to date"];
 }
 
-function* streamFindings(state) {
+/** Returns the last error of the oldest pending event, for the first few groups that are delayed. */
+async function lastErrors(state, signal) {
+  const delayed = groupsOf(state).filter(group => conditionOf(group)[1] === "Delayed").slice(0, maxErrors);
+  return new Map(await Promise.all(delayed.map(async ({ stream, group }) => {
+    // Without the error, the finding still links to the events.
+    const page = await get("events", { stream, group, state: "pending", single: true }, signal).catch(() => null);
+    return [keyOf({ stream, group }), page?.items[0]?.error?.slice(0, 200)];
+  })));
+}
+
+function* streamFindings(state, errors) {
   for (const { name, error, dead } of state.streams) {
     if (error) yield ["bad", `The stream ${name} cannot be read: ${error}`, linkTo("servers", { stream: name })];
     if (dead > 0) yield ["bad", `The stream ${name} has ${count(dead, "dead letter")}`, linkTo("events", { state: "dead", stream: name })];
   }
   for (const { stream, group, ...status } of groupsOf(state)) {
     const [tone, , description, affected] = conditionOf(status);
-    if (description) yield [tone, `The group ${group} of ${stream} ${description}`, linkTo("events", { state: affected, stream, group })];
+    if (!description) continue;
+    const error = errors.get(keyOf({ stream, group }));
+    const text = `The group ${group} of ${stream} ${description}${error ? `. Its last error: ${error}` : ""}`;
+    yield [tone, text, linkTo("events", { state: affected, stream, group })];
   }
 }
 

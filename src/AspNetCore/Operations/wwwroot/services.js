@@ -35,7 +35,8 @@ const newsIn = ({ name, description }) => name !== "consumers" || !description ?
   : description.split(/(?<=\.) /).filter(sentence => !/(dead letters|is paused)\.$/.test(sentence)).join(" ");
 
 export const services = root => state => render(root, h("h1", "Services"),
-  h("p.muted", "Each instance reports to Redis every five seconds. It counts as stopped after 20 seconds of silence."),
+  h("p.muted", "Each instance reports to Redis every five seconds. It counts as stopped after 20 seconds of silence. "
+    + "If a service is gone for good, choose Forget. This only removes it from this page."),
   h("div", state.instancesError && h("p.banner.bad", `The state of other instances is unknown: ${state.instancesError}`)),
   table(["Service", "State", "Groups and jobs", "Failed health checks"],
     state.instances.toSorted((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
@@ -47,10 +48,10 @@ function rowOf({ id, service, process, isRunning, at, groups, jobs, failedChecks
     && act("services/forget", { name: service }, `The service ${service} was forgotten.`);
   const work = workOf(groups, jobs);
   if (!isRunning) {
-    return [id, [h("b", service), h("small", process)], [badge("bad", "Not running"), h("small", "Last seen ", time(at))], work,
+    return [id, [h("b.service", service), h("small", process)], [badge("bad", "Not running"), h("small", "Last seen ", time(at))], work,
       mayAct && button("Forget", forget, { subject: service })];
   }
-  return [id, [h("b", service), h("small", process)],
+  return [id, [h("b.service", service), h("small", process)],
     failedChecks.length > 0 ? badge("warn", "Has problems") : badge("good", "Healthy"), work,
     failedChecks.length === 0 ? h("span.muted", "none")
       : failedChecks.map(check => h("div", h("b", check.name), ` ${check.description ?? ""}`))];
