@@ -1,10 +1,13 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Threading.RateLimiting;
 using AspireRedis.Coordination;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace AspireRedis.Testing;
 
-/// <summary>Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.</summary>
+/// <summary>
+/// Enforces each whole limit with the local fallback of production, which follows the real clock and queues no caller.
+/// </summary>
 internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAsyncDisposable
 {
     private static readonly RedisAvailability s_available = new(TimeProvider.System, NullLogger.Instance);
@@ -16,16 +19,24 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
         ArgumentNullException.ThrowIfNull(limit);
         ArgumentNullException.ThrowIfNull(partition);
         limit.Validate();
-        return new Limiter(limit with { LocalShare = 1 }, RedisRateLimiters.KeyOf(limit.Policy, partition), _locals);
+
+        var key = RedisRateLimiters.KeyOf(limit.Policy, partition);
+        return new Limiter(limit with { LocalShare = 1 }, key, _locals);
     }
 
     public RateLimitPartition<string> Partition(RedisRateLimit limit, string partition)
-        => RateLimitPartition.Get(partition, key => Create(limit, key));
+    {
+        return RateLimitPartition.Get(partition, key => Create(limit, key));
+    }
 
-    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(RedisRateLimit limit, Func<TResource, string> partition)
+    public PartitionedRateLimiter<TResource> CreatePartitioned<TResource>(
+        RedisRateLimit limit,
+        Func<TResource, string> partition)
     {
         limit.Validate();
-        return PartitionedRateLimiter.Create<TResource, string>(resource => Partition(limit, partition(resource)), StringComparer.Ordinal);
+        return PartitionedRateLimiter.Create<TResource, string>(
+            resource => Partition(limit, partition(resource)),
+            StringComparer.Ordinal);
     }
 
     public ValueTask DisposeAsync() => state.Limits.LeaveAsync();
@@ -35,16 +46,28 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
     {
         private readonly Func<int, RateLimitDecision> _decide = permits => locals.Decide(key, limit, permits);
 
-        protected override ValueTask<RateLimitDecision> AskAsync(int permits, bool reserve, CancellationToken cancellationToken)
-            => new(_decide(permits));
+        protected override ValueTask<RateLimitDecision> AskAsync(
+            int permits,
+            bool reserve,
+            CancellationToken cancellationToken)
+        {
+            return new(_decide(permits));
+        }
 
         protected override Task<RateLimitDecision> WaitAsync(
-            PermitWaiter waiter, RateLimitDecision refusal, CancellationToken cancellationToken) => Task.FromResult(refusal);
+            PermitWaiter waiter,
+            RateLimitDecision refusal,
+            CancellationToken cancellationToken)
+        {
+            return Task.FromResult(refusal);
+        }
     }
 }
 
-/// <summary>The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.</summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
+/// <summary>
+/// The counters of rate limits, which all hosts share. They have a timer, so the last host disposes them.
+/// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "LeaveAsync disposes the counters.")]
 internal sealed class SharedLimits
 {
     private readonly Lock _lock = new();
@@ -55,7 +78,13 @@ internal sealed class SharedLimits
     {
         lock (_lock)
         {
-            return _hosts++ == 0 ? _limits = new() : _limits!;
+            if (_hosts == 0)
+            {
+                _limits = new LocalLimits();
+            }
+
+            _hosts++;
+            return _limits!;
         }
     }
 
@@ -63,7 +92,8 @@ internal sealed class SharedLimits
     {
         lock (_lock)
         {
-            return --_hosts == 0 ? _limits!.DisposeAsync() : default;
+            _hosts--;
+            return _hosts == 0 ? _limits!.DisposeAsync() : ValueTask.CompletedTask;
         }
     }
 }

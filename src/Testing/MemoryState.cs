@@ -3,10 +3,12 @@ using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Testing;
 
-/// <summary>All data of a deployment, behind one lock. Use the collections only inside <see cref="Read"/> or <c>Change</c>.</summary>
+/// <summary>
+/// All data of a deployment, behind one lock. Use the collections only inside <see cref="Read"/> or <c>Change</c>.
+/// </summary>
 /// <remarks>
-/// The data contains deadlines instead of timers, and each access first applies those that have passed. A timer could start just after a
-/// test has advanced its clock, and would then never fire.
+/// The data contains deadlines instead of timers, and each access first applies those that have passed. A timer could
+/// start just after a test has advanced its clock, and would then never fire.
 /// </remarks>
 internal sealed class MemoryState
 {
@@ -18,7 +20,8 @@ internal sealed class MemoryState
 
     public MemoryState(TimeProvider clock)
     {
-        (Clock, Leases) = (clock, new LeaseTable(this));
+        Clock = clock;
+        Leases = new LeaseTable(this);
         _ = Background.Run(FollowClockAsync);
     }
 
@@ -54,7 +57,9 @@ internal sealed class MemoryState
 
     public List<MemorySubscription> Subscriptions { get; } = [];
 
-    /// <summary>Gets the event types of each host that has committed. They know the streams and encodings of its events.</summary>
+    /// <summary>
+    /// Gets the event types of each host that has committed. They know the streams and encodings of its events.
+    /// </summary>
     public HashSet<EventTypes> Publishers { get; } = [];
 
     public List<MemoryHost> Hosts { get; } = [];
@@ -63,17 +68,38 @@ internal sealed class MemoryState
     public Task Changed => _changed.Task;
 
     /// <summary>Gets a description of each handler and job that is running.</summary>
-    public IEnumerable<string> Busy => Streams.SelectMany(stream => stream.Busy).Concat(Leases.RunningJobs)
-        .Concat(Subscriptions.Where(subscription => subscription.IsBusy).Select(subscription => $"the channel {subscription.Type.Name}"));
+    public IEnumerable<string> Busy
+    {
+        get
+        {
+            var channels = Subscriptions
+                .Where(subscription => subscription.IsBusy)
+                .Select(subscription => $"the channel {subscription.Type.Name}");
+            return Streams
+                .SelectMany(stream => stream.Busy)
+                .Concat(Leases.RunningJobs)
+                .Concat(channels);
+        }
+    }
 
-    /// <summary>Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.</summary>
-    public IEnumerable<DateTimeOffset> Deadlines => Streams.SelectMany(stream => stream.Deadlines).Concat(Leases.Deadlines)
+    /// <summary>
+    /// Gets the times at which timers fire, retries start, leases or their waits expire, and handlers wake up.
+    /// </summary>
+    public IEnumerable<DateTimeOffset> Deadlines => Streams
+        .SelectMany(stream => stream.Deadlines)
+        .Concat(Leases.Deadlines)
         .Concat(Subscriptions.SelectMany(subscription => subscription.Deadlines));
 
     public StoredStream StreamOf(string name)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(name);
-        return _streams.TryGetValue(name, out var stream) ? stream : _streams[name] = new StoredStream(this, name);
+        if (!_streams.TryGetValue(name, out var stream))
+        {
+            stream = new StoredStream(this, name);
+            _streams.Add(name, stream);
+        }
+
+        return stream;
     }
 
     /// <summary>Returns a stream for a host that inspects it.</summary>
@@ -88,9 +114,24 @@ internal sealed class MemoryState
     {
         if (HashField.Parse(key) is { } field)
         {
-            return FieldsOf(field.Key)?.GetValueOrDefault(field.Name, StoredValue.Missing) ?? StoredValue.Missing;
+            var fields = FieldsOf(field.Key) ?? [];
+            return fields.GetValueOrDefault(field.Name, StoredValue.Missing);
         }
-        return Records.TryGetValue(key, out var record) && !(record.ExpiresAt <= Now) ? record.Stored : StoredValue.Missing;
+
+        if (!Records.TryGetValue(key, out var record) || record.ExpiresAt <= Now)
+        {
+            return StoredValue.Missing;
+        }
+
+        return record.Stored;
+    }
+
+    public void Send(ChannelType channel, byte[] payload)
+    {
+        foreach (var subscription in Subscriptions)
+        {
+            subscription.Offer(channel, payload);
+        }
     }
 
     public void Set(HashField field, StoredValue value)
@@ -99,6 +140,7 @@ internal sealed class MemoryState
         {
             Hashes[field.Key] = ([], null);
         }
+
         Hashes[field.Key].Fields[field.Name] = value;
     }
 
@@ -133,30 +175,38 @@ internal sealed class MemoryState
         var isNested = _lock.IsHeldByCurrentThread;
         lock (_lock)
         {
-            if (!isNested && Clock.GetUtcNow() is var now && now != Now)
+            if (!isNested)
             {
-                Now = now;
-                StartDueWork();
+                UpdateTime();
             }
+
             return read();
         }
     }
 
-    public T Change<T>(Func<T> change) => Read(() =>
+    public T Change<T>(Func<T> change)
     {
-        var result = change();
-        StartDueWork();
-        Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
-        return result;
-    });
+        return Read(() =>
+        {
+            var result = change();
+            StartDueWork();
+            SignalChange();
+            return result;
+        });
+    }
 
-    public void Change(Action change) => Change(() =>
+    public void Change(Action change)
     {
-        change();
-        return true;
-    });
+        Change(() =>
+        {
+            change();
+            return true;
+        });
+    }
 
-    /// <summary>Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.</summary>
+    /// <summary>
+    /// Runs a call of a public interface. It continues on another thread, so that concurrent callers interleave.
+    /// </summary>
     public async Task<T> CallAsync<T>(Func<T> change, CancellationToken cancellationToken)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
@@ -165,7 +215,30 @@ internal sealed class MemoryState
     }
 
     private Dictionary<string, StoredValue>? FieldsOf(string key)
-        => Hashes.TryGetValue(key, out var hash) && !(hash.ExpiresAt <= Now) ? hash.Fields : null;
+    {
+        if (!Hashes.TryGetValue(key, out var hash) || hash.ExpiresAt <= Now)
+        {
+            return null;
+        }
+
+        return hash.Fields;
+    }
+
+    private void UpdateTime()
+    {
+        var now = Clock.GetUtcNow();
+        if (now != Now)
+        {
+            Now = now;
+            StartDueWork();
+        }
+    }
+
+    private void SignalChange()
+    {
+        var next = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Interlocked.Exchange(ref _changed, next).SetResult();
+    }
 
     private void StartDueWork()
     {
@@ -176,22 +249,35 @@ internal sealed class MemoryState
         }
     }
 
-    /// <summary>Applies the deadlines while nothing else accesses the data. Without deadlines, nothing keeps this loop in memory.</summary>
+    /// <summary>
+    /// Applies the deadlines while nothing else accesses the data. Without deadlines, nothing keeps this loop in
+    /// memory.
+    /// </summary>
     private async Task FollowClockAsync()
     {
         while (true)
         {
-            var (changed, now, next) = Read(() => (Changed, Now, Deadlines.Min(deadline => (DateTimeOffset?)deadline)));
-            var sleep = next is null ? Timeout.InfiniteTimeSpan
-                : TimeSpan.FromTicks(Math.Clamp((next.Value - now).Ticks, TimeSpan.TicksPerMillisecond, s_maxSleep.Ticks));
+            var (changed, now, next) = Read(() => (Changed, Now, NextDeadline()));
+            var sleep = Timeout.InfiniteTimeSpan;
+            if (next is { } deadline)
+            {
+                var ticks = Math.Clamp((deadline - now).Ticks, TimeSpan.TicksPerMillisecond, s_maxSleep.Ticks);
+                sleep = TimeSpan.FromTicks(ticks);
+            }
+
             var woken = changed.WaitAsync(sleep, Clock);
+
             // If the clock has jumped since the read, the timer is late by as much.
             if (next is null || Clock.GetUtcNow() - now < TimeSpan.FromMilliseconds(10))
             {
                 await woken.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                // A fake clock fires its timers on any thread that reads it. If that thread holds the lock, Now would never change here.
+
+                // A fake clock fires its timers on any thread that reads it. If that thread holds the lock, Now would
+                // never change here.
                 await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             }
         }
     }
+
+    private DateTimeOffset? NextDeadline() => Deadlines.Min(deadline => (DateTimeOffset?)deadline);
 }

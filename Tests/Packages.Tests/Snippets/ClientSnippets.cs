@@ -16,9 +16,10 @@ internal static class ClientSnippets
         app.MapHealthChecks("/health");
         app.MapOperatorPage("/operations", page => page.ActionPolicy = "operators");
 
-        app.MapPost("/items/{item}/sell", async (string item, ILeaseProvider leases, CancellationToken cancellationToken) =>
+        app.MapPost("/items/{item}/sell", async (string item, ILeaseProvider leases, CancellationToken token) =>
         {
-            await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: cancellationToken);
+            await using var lease = await leases.AcquireAsync($"lock:{item}", cancellationToken: token);
+
             // Only one request at a time works on this item, in all instances of the service.
         });
         #endregion
@@ -29,9 +30,9 @@ internal static class ClientSnippets
         #region operator-page
         app.MapOperatorPage("/operations", page =>
         {
-            page.ViewPolicy = "support";       // Who may look. Include the operators.
-            page.ActionPolicy = "operators";   // Who may also act.
-            page.Records.Add("order");         // The record types that it may show.
+            page.ViewPolicy = "support";       // Users who may view the page. Include the operators.
+            page.ActionPolicy = "operators";   // Users who may also make changes.
+            page.Records.Add("order");         // The record types that the page may show.
             page.HiddenFields.Add("email");
         });
         #endregion

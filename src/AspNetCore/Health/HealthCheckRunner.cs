@@ -7,7 +7,9 @@ using Microsoft.Extensions.Options;
 namespace AspireRedis.AspNetCore;
 
 /// <summary>Runs all health checks of the application for the report of this instance.</summary>
-/// <remarks><see cref="HealthCheckService"/> would log each failed check every time, and wait for a check that hangs.</remarks>
+/// <remarks>
+/// <see cref="HealthCheckService"/> would log each failed check every time, and wait for a check that hangs.
+/// </remarks>
 internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<HealthCheckServiceOptions> options)
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(5);
@@ -16,7 +18,9 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(s_timeout);
-        var results = await Task.WhenAll(options.Value.Registrations.Select(check => RunAsync(check, timeout.Token))).ConfigureAwait(false);
+
+        var checks = options.Value.Registrations.Select(check => RunAsync(check, timeout.Token));
+        var results = await Task.WhenAll(checks).ConfigureAwait(false);
         return [.. results.OfType<FailedCheck>()];
     }
 
@@ -34,8 +38,15 @@ internal sealed class HealthCheckRunner(IServiceScopeFactory scopes, IOptions<He
         }
         catch (Exception e)
         {
-            result = new(check.FailureStatus, token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message);
+            var description = token.IsCancellationRequested ? "The check did not finish within 5 s." : e.Message;
+            result = new HealthCheckResult(check.FailureStatus, description);
         }
-        return result.Status == HealthStatus.Healthy ? null : new(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
+
+        if (result.Status == HealthStatus.Healthy)
+        {
+            return null;
+        }
+
+        return new FailedCheck(check.Name, result.Description, result.Status == HealthStatus.Unhealthy);
     }
 }
