@@ -21,6 +21,8 @@ internal sealed class MemoryHost(
     // Never disposed, because a stuck job may outlive the host.
     private readonly CancellationTokenSource _stopping = new();
 
+    public IOutbox[] Outboxes { get; init; } = [];
+
     public bool HasStopped => _stopping.IsCancellationRequested;
 
     /// <summary>

@@ -270,7 +270,8 @@ internal sealed class MemoryStorage(
 
     private StoredStream StreamOf(Change change)
     {
-        var stream = events.Streams.First(stream => stream.Parts.Any(part => part.Key == change.Key));
-        return state.StreamOf(stream.Name);
+        // An outbox can relay the events of a stream that this host does not know.
+        var known = events.Streams.FirstOrDefault(stream => stream.Parts.Any(part => part.Key == change.Key));
+        return state.StreamOf(known?.Name ?? change.Key.Split(":{")[0]);
     }
 }
