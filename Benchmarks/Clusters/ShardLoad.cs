@@ -13,7 +13,7 @@ internal sealed record ShardLoad(double Busiest, TimeSpan Wait)
     private const int PartitionCount = 64;
     private const int Products = 10_000;
 
-    // On a Sentinel deployment, an order takes 275 us of the primary's CPU time (docs/benchmarks/orders.md). A cluster is assumed to need
+    // On a Sentinel deployment, an order of an earlier shop in Lua took 275 us of the primary's CPU time. A cluster is assumed to need
     // 25% more. This time is divided into four equal steps: two before the response and two after it. Two of the steps run on the product's
     // shard.
     private static readonly TimeSpan s_step = TimeSpan.FromMicroseconds(275 * 1.25 / 4);

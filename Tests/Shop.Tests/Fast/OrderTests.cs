@@ -52,6 +52,18 @@ public sealed class OrderTests
                 (next.Status, string.Join(' ', events.Select(published => published.GetType().Name))));
         });
 
+    [Theory]
+    [InlineData("declined", "The payment was declined.")]
+    [InlineData("timeout", "No payment arrived in time.")]
+    [InlineData("operator", "An operator cancelled the order.")]
+    [InlineData("paid", null)]
+    public void Order_stores_the_reason_only_when_it_ends_unpaid(string name, string? reason)
+    {
+        var change = s_events[name](OrderIn(Placed));
+
+        Assert.Equal(reason, change.Order.Steps[^1].Reason);
+    }
+
     [Fact]
     public void No_event_sequence_both_sells_and_restocks_items_or_keeps_money_without_a_sale()
     {

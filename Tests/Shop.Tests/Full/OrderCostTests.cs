@@ -63,7 +63,7 @@ public sealed class OrderCostTests(CountedShopFixture fixture, ITestOutputHelper
         var each = after.ToDictionary(command => command.Key, command => (command.Value - before.GetValueOrDefault(command.Key)) / Count);
         output.WriteLine(string.Join(", ", each.Where(command => command.Value > 0.2).Select(c => $"{c.Key} {c.Value:0.0}")));
         output.WriteLine($"{each.Values.Sum():0} commands");
-        // About 110 are usual. On a slow machine, the background work adds more.
+        // About 100 are usual. On a slow machine, the background work adds more.
         Assert.InRange(each.Values.Sum(), 1, 140);
     }
 
