@@ -128,6 +128,12 @@ internal sealed class StoredGroup(MemoryState state, StoredStream stream, string
         {
             HeldUntil = open.RetryAt;
         }
+
+        if (scope != RetryScope.Event)
+        {
+            // The hold covers this entry too, so that resuming ends both waits.
+            open.RetryAt = state.Now;
+        }
     }
 
     /// <summary>Ends a hold. If the group was paused, also makes all its retries due.</summary>
