@@ -112,8 +112,11 @@ public sealed class KillTests(ITestOutputHelper output)
         {
             foreach (var stream in new[] { App.Stream, "events:noted" })
             {
-                var group = Assert.Single(await database.StreamGroupInfoAsync($"{stream}:{partition}"));
-                Assert.Equal(0, group.Lag + group.PendingMessageCount);
+                // After a failover, the lag that Redis reports can be too high.
+                var key = $"{stream}:{partition}";
+                var group = Assert.Single(await database.StreamGroupInfoAsync(key));
+                Assert.Equal((await database.StreamInfoAsync(key)).LastGeneratedId, group.LastDeliveredId);
+                Assert.Equal(0, group.PendingMessageCount);
             }
         }
     }
