@@ -17,7 +17,7 @@ internal sealed class OutboxSuite : ISuite
 
     public async Task<SuiteResult> RunAsync(bool quick)
     {
-        var sales = quick ? 4000 : 8000;
+        var sales = quick ? 2000 : 4000;
         var rounds = quick ? 3 : 5;
         var program = await SqlShopSystem.BuildAsync();
         await using var redis = await OwnServers.StartAsync();
@@ -33,6 +33,8 @@ internal sealed class OutboxSuite : ISuite
             ["ConnectionStrings__redis"] = redis.ConnectionString,
         };
         ShopServices.RunAsDeployed(environment);
+        // On two busy cores, tiered compilation needs minutes to reach full speed, and the rounds would measure its progress.
+        environment["DOTNET_TieredCompilation"] = "0";
 
         // Our side creates the tables, which EF Core does only in an empty database.
         var ourUrl = ShopServices.NewUrl();
@@ -44,7 +46,7 @@ internal sealed class OutboxSuite : ISuite
 
         using var http = new HttpClient();
         List<Rates> measured = [];
-        for (var round = -3; round < rounds; round++)
+        for (var round = -1; round < rounds; round++)
         {
             var rates = new Rates(
                 await MeasureAsync(ours, ourUrl, isOrdered: false),

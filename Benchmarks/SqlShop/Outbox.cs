@@ -69,13 +69,13 @@ internal static class Outbox
                 var key = round.IsOrdered ? $"{number % 1000}" : null;
                 await sellAsync(scope.ServiceProvider, new OutboxSale(Guid.CreateVersion7()), key);
             });
-            while (await CountAsync("distinct \"SaleId\"") < round.Sales)
+            while (await CountAsync("*") < round.Sales)
             {
                 await Task.Delay(25, cancellationToken);
             }
 
             var elapsed = clock.Elapsed;
-            if (await CountAsync("*") != round.Sales)
+            if (await CountAsync("distinct \"SaleId\"") != round.Sales)
             {
                 throw new InvalidOperationException("A sale has several invoices.");
             }
@@ -96,7 +96,8 @@ public static class WolverineInvoiceHandler
 internal sealed class RedisInvoiceHandler(RedisSalesDb db) : IEventHandler<Sold>
 {
     public Task HandleAsync(Sold message, EventContext context, CancellationToken cancellationToken)
-        => context.CommitAsync(db, async () => await db.AddAsync(new OutboxInvoice(Guid.CreateVersion7(), message.SaleId)), cancellationToken);
+        => context.CommitAsync(
+            db, async () => await db.AddAsync(new OutboxInvoice(Guid.CreateVersion7(), message.SaleId)), cancellationToken);
 }
 
 public sealed record OutboxRound(int Callers, int Sales, bool IsOrdered);

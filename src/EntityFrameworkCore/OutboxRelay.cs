@@ -36,7 +36,7 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         var clock = outbox.Store.Clock;
         outbox.HasRelay = true;
 
-        // The pause is in real time even in a test, because the database does not follow a fake clock.
+        // The relay pauses in real time even in a test, because the database does not follow a fake clock.
         var relaying = Loop.KeepRunningAsync(
             TimeSpan.FromSeconds(1), TimeProvider.System, () => RelayAsync(stoppingToken), Log, stoppingToken);
         var polling = Loop.EveryAsync(outbox.Options.PollInterval, clock, WakeAsync, Log, stoppingToken);
@@ -50,7 +50,8 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         => e is not (OperationCanceledException or LeaseLostException or CoordinationException { IsTransient: true })
             && !RedisFailure.IsOutage(e);
 
-    private void Log(Exception e) => logger.LogWarning(e, "The relay of the outbox {Outbox} failed. It retries.", outbox.Name);
+    private void Log(Exception e)
+        => logger.LogWarning(e, "The relay of the outbox {Outbox} failed. It retries.", outbox.Name);
 
     private Task WakeAsync() => outbox.LocalWakeUps.Writer.WriteAsync(true).AsTask();
 
@@ -59,6 +60,8 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         var hasMore = await outbox.UseAsync(database => RelayBatchAsync(database, stopping)).ConfigureAwait(false);
         if (!hasMore)
         {
+            // Under load, this pause makes the batches larger, which saves work in the database and in Redis.
+            await Task.Delay(TimeSpan.FromMilliseconds(20), TimeProvider.System, stopping).ConfigureAwait(false);
             await outbox.LocalWakeUps.Reader.ReadAsync(stopping).ConfigureAwait(false);
         }
     }
@@ -120,7 +123,8 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
     {
         try
         {
-            await outbox.Store.TransactAsync(tx => WriteAsync((Transaction)tx, rows), null, stopping).ConfigureAwait(false);
+            await outbox.Store.TransactAsync(tx => WriteAsync((Transaction)tx, rows), null, stopping)
+                .ConfigureAwait(false);
             return null;
         }
         catch (Exception e) when (IsFaultOfRow(e))
@@ -161,7 +165,8 @@ internal sealed class OutboxRelay<TContext>(Outbox<TContext> outbox, ILease leas
         {
             logger.LogError(
                 failure,
-                "Row {Id} of the outbox {Outbox} cannot be published to {Stream}. It is retried, and later rows with its key wait.",
+                "Row {Id} of the outbox {Outbox} cannot be published to {Stream}. "
+                    + "It is retried, and later rows with its key wait.",
                 failed.Id, outbox.Name, failed.Stream);
 
             // Waiting as long as the row has existed doubles the delay with each attempt.
