@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using AspireRedis.Coordination.Streams.Consuming;
 using AspireRedis.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore;
@@ -9,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Lets a handler make its final commit in a SQL database. See docs/sql.md.</summary>
 public static class InboxExtensions
 {
-    // This only detects events that are published outside the final commit.
+    // This only detects events outside the final commit, and a function that commits by itself.
     private static readonly AsyncLocal<DbContext?> s_committing = new();
 
     /// <summary>
@@ -47,7 +45,7 @@ public static class InboxExtensions
             ThrowIfInUse(database);
             var mark = new InboxMark
             {
-                Id = IdOf(delivery, delivery.IsGivingUp),
+                Id = InboxMark.IdOf(delivery.Marks.Keys, delivery.IsGivingUp),
                 CommitId = Guid.NewGuid(),
                 HandledAt = outbox.Now,
             };
@@ -77,10 +75,9 @@ public static class InboxExtensions
     private static async Task<bool> CommitOnceAsync(
         Delivery delivery, DbContext database, Func<Task> function, InboxMark mark, CancellationToken cancellationToken)
     {
-        // A group can give up although its last delivery has committed. There is nothing to compensate then.
-        if (delivery.IsRepeated || delivery.IsGivingUp)
+        if (delivery.IsRepeated)
         {
-            var earlier = await FindCommitAsync(database, IdOf(delivery), cancellationToken).ConfigureAwait(false);
+            var earlier = await FindCommitAsync(database, mark.Id, cancellationToken).ConfigureAwait(false);
             if (earlier is not null)
             {
                 return earlier == mark.CommitId;
@@ -114,6 +111,7 @@ public static class InboxExtensions
         await using var disposal = transaction.ConfigureAwait(false);
         s_committing.Value = database;
         await function().ConfigureAwait(false);
+        s_committing.Value = null;
         delivery.Writes.ThrowIfWriteCameLate();
         if (facade.CurrentTransaction != transaction)
         {
@@ -142,11 +140,4 @@ public static class InboxExtensions
             .Where(mark => mark.Id == id)
             .Select(mark => (Guid?)mark.CommitId)
             .SingleOrDefaultAsync(cancellationToken);
-
-    // A give-up handler has its own mark, because an operator may requeue the dead letter.
-    private static Guid IdOf(Delivery delivery, bool isGivingUp = false)
-    {
-        var name = Encoding.UTF8.GetBytes($"{isGivingUp}:{delivery.Marks.Keys.HomeKey}");
-        return new Guid(SHA256.HashData(name).AsSpan(0, 16));
-    }
 }

@@ -56,6 +56,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
             : Store.Events.Of(published.GetType()).OrderingKeyOf?.Invoke(published);
         return new OutboxEvent
         {
+            Outbox = name,
             Stream = change.Key,
             KeyHash = key is null ? null : OutboxEvent.Hash(change.Key, key),
             Content = content.ToJson(),
@@ -77,7 +78,7 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     public IQueryable<OutboxEvent> DueRows(DbContext database)
     {
         var now = Now;
-        var rows = database.Set<OutboxEvent>().AsNoTracking();
+        var rows = database.Set<OutboxEvent>().AsNoTracking().Where(row => row.Outbox == Name);
         return rows
             .Where(row => row.RetryAt == null || row.RetryAt <= now)
             .Where(row => !rows.Any(failed => failed.RetryAt > now && failed.KeyHash == (row.KeyHash ?? 0)));
@@ -86,6 +87,13 @@ internal abstract class Outbox(string name, OutboxOptions options, string connec
     public Task<bool> HasDueEventsAsync(CancellationToken cancellationToken)
         => UseAsync(database => DueRows(database).AnyAsync(cancellationToken));
 
+    public Task<bool> HasHandledAsync(MarkKeys keys, CancellationToken cancellationToken)
+    {
+        var id = InboxMark.IdOf(keys);
+        return UseAsync(database => database.Set<InboxMark>().AnyAsync(mark => mark.Id == id, cancellationToken));
+    }
+
+    /// <summary>Examines the rows of all outboxes, so that those of a renamed one do not wait unnoticed.</summary>
     public Task<OutboxStatus> ReadStatusAsync(CancellationToken cancellationToken) => UseAsync(async database =>
     {
         var rows = database.Set<OutboxEvent>();

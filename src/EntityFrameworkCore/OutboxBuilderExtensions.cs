@@ -15,7 +15,7 @@ public static class OutboxBuilderExtensions
     /// <typeparam name="TContext">The context. Register it as a service, before or after this call.</typeparam>
     /// <param name="redis">The deployment that gets the events.</param>
     /// <param name="name">
-    /// The name of the outbox. It must be the same on all instances, and different for each database.
+    /// The name of the outbox. It must be the same on all instances, and differ from that of any other outbox.
     /// </param>
     /// <param name="configure">Configures the options; null for the defaults.</param>
     /// <exception cref="ArgumentException">
@@ -63,6 +63,7 @@ public static class OutboxBuilderExtensions
         const int Unlimited = -1;
 
         var events = model.Entity<OutboxEvent>().ToTable("redis_outbox");
+        events.Property(row => row.Outbox).HasMaxLength(Unlimited);
         events.Property(row => row.Stream).HasMaxLength(Unlimited);
         events.Property(row => row.Content).HasMaxLength(Unlimited);
         events.Property(row => row.Error).HasMaxLength(Unlimited);

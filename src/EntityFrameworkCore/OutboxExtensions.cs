@@ -21,8 +21,8 @@ public static class OutboxExtensions
     /// </param>
     /// <exception cref="ArgumentException">A key or the id is invalid.</exception>
     /// <exception cref="InvalidOperationException">
-    /// The context has no outbox, or still has the events of a failed <c>SaveChanges</c>. Or the call could be repeated,
-    /// but is not declared repeatable.
+    /// The context has no outbox, or still has the events of a failed <c>SaveChanges</c> or a rollback. Or the call
+    /// could be repeated, but is not declared repeatable.
     /// </exception>
     public static void Publish<T>(
         this DbContext database,

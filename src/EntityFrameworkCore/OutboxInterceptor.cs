@@ -1,5 +1,6 @@
 using System.Data.Common;
 using System.Runtime.CompilerServices;
+using AspireRedis.Coordination;
 using Microsoft.EntityFrameworkCore;
 using Microsoft.EntityFrameworkCore.Diagnostics;
 using Microsoft.EntityFrameworkCore.Infrastructure;
@@ -20,7 +21,7 @@ internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, I
         ArgumentNullException.ThrowIfNull(database);
         var options = database.GetService<IDbContextOptions>().FindExtension<CoreOptionsExtension>();
         var interceptor = options?.Interceptors?.OfType<OutboxInterceptor>().FirstOrDefault();
-        if (interceptor is null || database.Model.FindEntityType(typeof(Coordination.OutboxEvent)) is null)
+        if (interceptor is null || database.Model.FindEntityType(typeof(OutboxEvent)) is null)
         {
             var name = database.GetType().Name;
             throw new InvalidOperationException(
@@ -56,6 +57,25 @@ internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, I
 
         return result;
     }
+
+    public InterceptionResult TransactionCommitting(
+        DbTransaction transaction, TransactionEventData eventData, InterceptionResult result)
+    {
+        if (eventData.Context is { } database && InboxExtensions.IsCommitting(database))
+        {
+            throw new InvalidOperationException("The function of CommitAsync must not end its SQL transaction.");
+        }
+
+        Find(eventData.Context)?.OnCommitting(eventData.TransactionId);
+        return result;
+    }
+
+    public ValueTask<InterceptionResult> TransactionCommittingAsync(
+        DbTransaction transaction,
+        TransactionEventData eventData,
+        InterceptionResult result,
+        CancellationToken cancellationToken = default)
+        => new(TransactionCommitting(transaction, eventData, result));
 
     public void TransactionCommitted(DbTransaction transaction, TransactionEndEventData eventData)
         => Find(eventData.Context)?.OnCommitted();

@@ -18,24 +18,30 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     // The transaction in which the current SaveChanges has locked its keys; empty for an ambient one.
     private Guid? _lockedIn;
+
+    // The transaction that was open when the last row was added; null if there was none.
+    private object? _addedIn;
+    private bool _needsSave;
     private bool _hasFailed;
     private bool _awaitsCommit;
 
     private System.Transactions.Transaction? AmbientTransaction
         => database.Database.GetEnlistedTransaction() ?? System.Transactions.Transaction.Current;
 
+    private object? OpenTransaction => (object?)database.Database.CurrentTransaction?.TransactionId ?? AmbientTransaction;
+
+    private bool HasTransactionEnded => _addedIn is not null && !_addedIn.Equals(OpenTransaction);
+
     public void Add(OutboxEvent row)
     {
-        if (_hasFailed || (_rows.Count > 0 && !IsUnsaved(_rows[0])))
+        if (_hasFailed || HasTransactionEnded)
         {
-            _rows.RemoveAll(earlier => !IsUnsaved(earlier));
+            ThrowIfAnyIsUnsaved();
         }
 
-        if (_hasFailed && _rows.Count > 0)
+        if (_rows.Count > 0 && !IsUnsaved(_rows[0]))
         {
-            throw new InvalidOperationException(
-                "The context still has the events of a failed SaveChanges, so they could be published twice. Repeat "
-                + "only SaveChanges, or call ChangeTracker.Clear() before you repeat the work.");
+            _rows.RemoveAll(earlier => !IsUnsaved(earlier));
         }
 
         var entry = database.Add(row);
@@ -48,6 +54,8 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         }
 
         _rows.Add(row);
+        _addedIn = OpenTransaction;
+        _needsSave = true;
         _hasFailed = false;
         _lockedIn = null;
         if (row.KeyHash is not null && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.WhenNeeded)
@@ -76,6 +84,11 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
             return null;
         }
 
+        if (HasTransactionEnded)
+        {
+            ThrowIfAnyIsUnsaved();
+        }
+
         _rows.RemoveAll(row => !IsUnsaved(row));
         var isAtomic = transaction != Guid.Empty || AmbientTransaction is not null;
         if (_rows.Count > 0 && !isAtomic && database.Database.AutoTransactionBehavior == AutoTransactionBehavior.Never)
@@ -102,6 +115,17 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
             + $"DELETE FROM {table} WHERE {column} IN ({string.Join(", ", keys)})";
     }
 
+    public void OnCommitting(Guid transaction)
+    {
+        // SaveChanges commits a transaction of its own before it reports its success.
+        var isSaving = _lockedIn == transaction;
+        if (_needsSave && !isSaving && _rows.Exists(IsUnsaved))
+        {
+            throw new InvalidOperationException(
+                "Nothing was committed, because the context has events that are not saved. Call SaveChanges first.");
+        }
+    }
+
     public void OnCommitted()
     {
         if (_awaitsCommit)
@@ -113,6 +137,16 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     private bool IsUnsaved(OutboxEvent row) => database.Entry(row).State == EntityState.Added;
 
+    private void ThrowIfAnyIsUnsaved()
+    {
+        if (_rows.Exists(IsUnsaved))
+        {
+            throw new InvalidOperationException(
+                "The context still has the events of a failed SaveChanges or of a transaction that has ended, so they "
+                + "could be published wrongly. Call ChangeTracker.Clear() before you repeat the work.");
+        }
+    }
+
     private void OnFailed(object? sender, SaveChangesFailedEventArgs e)
     {
         _hasFailed = true;
@@ -121,6 +155,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     private void OnSaved(object? sender, SavedChangesEventArgs e)
     {
+        _needsSave = false;
         _hasFailed = false;
         _lockedIn = null;
         if (_rows.Count == 0)

@@ -13,6 +13,9 @@ public class OutboxEvent
     /// <summary>Gets the position in the outbox, which the database generates.</summary>
     public long Id { get; private set; }
 
+    /// <summary>Gets the name of the outbox. Several outboxes can share the table.</summary>
+    public string Outbox { get; internal set; } = "";
+
     /// <summary>Gets the Redis key of the stream or its partition.</summary>
     public string Stream { get; internal set; } = "";
 
@@ -53,4 +56,8 @@ public class InboxMark
 
     /// <summary>Gets the time when the event was handled, in Unix milliseconds.</summary>
     public long HandledAt { get; internal set; }
+
+    // A give-up handler has its own mark, because an operator may requeue the dead letter.
+    internal static Guid IdOf(MarkKeys keys, bool isGivingUp = false)
+        => new(SHA256.HashData(Encoding.UTF8.GetBytes($"{isGivingUp}:{keys.HomeKey}")).AsSpan(0, 16));
 }

@@ -183,14 +183,14 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     }
 
     [DatabaseFact]
-    public async Task Give_up_handler_cannot_compensate_an_event_that_has_committed()
+    public async Task Give_up_handler_is_skipped_for_an_event_that_has_committed()
     {
         var calls = 0;
         var app = await StartAsync(new App
         {
             Handle = (message, context, ledger)
                 => ++calls > 1 ? throw new PermanentFailureException("Known.") : App.NoteAsync(message, context, ledger),
-            GiveUp = (context, ledger) => context.CommitAsync(ledger, () => App.AddNoteAsync(ledger, -1)),
+            GiveUp = (context, _) => context.CommitAsync(tx => tx.Publish(new Said("refund"))),
         });
         await HandleAsync(app);
 
@@ -198,7 +198,7 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
         await app.Redis.WaitUntilIdleAsync();
 
         Assert.Single(app.Redis.DeadLetters());
-        Assert.Equal([1], await app.NotesAsync());
+        Assert.Empty(app.Redis.Published<Said>());
     }
 
     // https://github.com/JasperFx/wolverine/issues/1876
@@ -261,6 +261,16 @@ public abstract class InboxCases(TestDatabase database) : SqlTestBase(database)
     [DatabaseFact]
     public Task Function_that_ends_its_transaction_is_rejected() => AssertRejectedAsync(
         "must not end", (context, ledger) => context.CommitAsync(ledger, () => ledger.Database.RollbackTransactionAsync()));
+
+    [DatabaseFact]
+    public Task Function_that_commits_by_itself_changes_nothing() => AssertRejectedAsync(
+        "must not end",
+        (context, ledger) => context.CommitAsync(ledger, async () =>
+        {
+            ledger.Add(new Note());
+            await ledger.SaveChangesAsync();
+            await ledger.Database.CommitTransactionAsync();
+        }));
 
     [DatabaseFact]
     public Task Second_final_commit_in_Redis_is_rejected() => AssertRejectedAsync("only one final commit", async (context, ledger) =>

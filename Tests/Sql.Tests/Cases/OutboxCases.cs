@@ -357,6 +357,63 @@ public abstract class OutboxCases(TestDatabase database) : SqlTestBase(database)
         Assert.Empty(await app.NotesAsync());
     }
 
+    [DatabaseFact]
+    public async Task Unsaved_event_of_a_rolled_back_transaction_is_rejected()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        await using (await ledger.Database.BeginTransactionAsync())
+        {
+            ledger.Publish(new Numbered("a", 1));
+        }
+
+        Assert.Throws<InvalidOperationException>(() => ledger.Publish(new Numbered("a", 2)));
+        await Assert.ThrowsAsync<DbUpdateException>(() => ledger.SaveChangesAsync());
+        ledger.ChangeTracker.Clear();
+        ledger.Publish(new Numbered("a", 3));
+        await ledger.SaveChangesAsync();
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([3], app.Numbers);
+    }
+
+    [DatabaseFact]
+    public async Task Commit_is_rejected_until_its_events_are_saved()
+    {
+        var app = await StartAsync();
+        await using var ledger = app.Open();
+        await using var transaction = await ledger.Database.BeginTransactionAsync();
+        ledger.Publish(new Numbered("a", 1));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => transaction.CommitAsync());
+        await ledger.SaveChangesAsync(acceptAllChangesOnSuccess: false);
+        await transaction.CommitAsync();
+
+        await app.OutboxIsEmptyAsync();
+        Assert.Equal([1], app.Numbers);
+    }
+
+    [DatabaseFact]
+    public async Task Outboxes_in_one_table_relay_only_their_own_rows()
+    {
+        var first = await StartAsync();
+        await StopAppsAsync();
+        var second = await StartAsync(new App { OutboxName = "other" });
+
+        await second.SaveAsync(ledger =>
+        {
+            ledger.Publish(new Numbered("a", 1));
+            ledger.Entry(ledger.Outbox.Local.Single()).Property(row => row.Outbox).CurrentValue = first.OutboxName;
+            ledger.Publish(new Numbered("a", 2));
+        });
+        await second.Redis.WaitUntilIdleAsync();
+        await StartAsync(new App { Redis = first.Redis });
+
+        await second.OutboxIsEmptyAsync();
+        Assert.Equal([1], first.Numbers);
+        Assert.Equal([2], second.Numbers);
+    }
+
     /// <summary>Saves a broken row and a valid one with the key a, and one with the key b. Returns the lost content.</summary>
     private static async Task<string> SaveBrokenRowAsync(App app)
     {

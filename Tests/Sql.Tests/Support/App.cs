@@ -19,6 +19,8 @@ public sealed class App : IAsyncDisposable
     /// <summary>Gets the Redis in memory, unless there is a <see cref="RedisConnection"/>.</summary>
     public InMemoryRedis Redis { get; init; } = new(new TestClock());
 
+    public string OutboxName { get; init; } = "ledger";
+
     public string? RedisConnection { get; init; }
 
     /// <summary>Gets a value indicating whether the contexts have a retrying execution strategy.</summary>
@@ -51,7 +53,7 @@ public sealed class App : IAsyncDisposable
         builder.Logging.AddProvider(Log);
         var redis = builder.Services.AddRedisCoordinationCore()
             .ConfigureEvent<Numbered>(options => options.OrderingKey = numbered => numbered.Key)
-            .AddOutboxAndInbox<Ledger>("ledger", options => options.PollInterval = TimeSpan.FromDays(1));
+            .AddOutboxAndInbox<Ledger>(OutboxName, options => options.PollInterval = TimeSpan.FromDays(1));
         if (Handle is not null)
         {
             redis.AddHandler<Numbered, Handler>("notes");

@@ -1,0 +1,15 @@
+namespace AspireRedis.Coordination;
+
+/// <summary>An outbox and its inbox in a SQL database, as consumers and the in-memory Redis see them.</summary>
+internal interface IOutbox
+{
+    string Name { get; }
+
+    /// <summary>Returns true if the relay has something to publish now.</summary>
+    Task<bool> HasDueEventsAsync(CancellationToken cancellationToken);
+
+    /// <summary>Returns true if the inbox has the final commit of an event.</summary>
+    Task<bool> HasHandledAsync(MarkKeys keys, CancellationToken cancellationToken);
+
+    void WakeRelay();
+}
