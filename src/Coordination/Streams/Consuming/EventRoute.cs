@@ -74,14 +74,37 @@ internal sealed record EventRoute(
 
         return GiveUpAsync;
 
-        Task GiveUpAsync(Delivery delivery, string reason, CancellationToken token)
+        async Task GiveUpAsync(Delivery delivery, string reason, CancellationToken token)
         {
+            if (await IsHandledInSqlAsync(scopes, delivery, token).ConfigureAwait(false))
+            {
+                return;
+            }
+
             var message = (T)delivery.Event!;
-            return RunAsync<THandler>(
-                scopes,
-                delivery,
-                handler => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync(message, delivery.Context, reason, token));
+            await RunAsync<THandler>(scopes, delivery, CallAsync).ConfigureAwait(false);
+
+            Task CallAsync(THandler handler)
+                => ((IGiveUpHandler<T>)handler).HandleGiveUpAsync(message, delivery.Context, reason, token);
         }
+    }
+
+    /// <summary>Returns true if an inbox has the event's final commit, of which Redis knows nothing.</summary>
+    private static async Task<bool> IsHandledInSqlAsync(
+        IServiceScopeFactory scopes,
+        Delivery delivery,
+        CancellationToken cancellationToken)
+    {
+        using var scope = scopes.CreateScope();
+        foreach (var outbox in scope.ServiceProvider.GetServices<IOutbox>())
+        {
+            if (await outbox.HasHandledAsync(delivery.Marks.Keys, cancellationToken).ConfigureAwait(false))
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private static async Task RunAsync<THandler>(
