@@ -13,6 +13,7 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
     private static readonly RedisAvailability s_available = new(TimeProvider.System, NullLogger.Instance);
 
     private readonly LocalLimits _locals = state.Limits.Join();
+    private bool _isDisposed;
 
     public RateLimiter Create(RedisRateLimit limit, string partition)
     {
@@ -39,7 +40,12 @@ internal sealed class MemoryRateLimiters(MemoryState state) : IRateLimiters, IAs
             StringComparer.Ordinal);
     }
 
-    public ValueTask DisposeAsync() => state.Limits.LeaveAsync();
+    public ValueTask DisposeAsync()
+    {
+        // Both the backend and the service provider call this. Leaving twice would dispose the counters of other hosts.
+        var wasDisposed = Interlocked.Exchange(ref _isDisposed, true);
+        return wasDisposed ? ValueTask.CompletedTask : state.Limits.LeaveAsync();
+    }
 
     private sealed class Limiter(RedisRateLimit limit, string key, LocalLimits locals)
         : RedisRateLimiter(limit, key, () => s_available, locals, new(limit.Policy), TimeProvider.System)
