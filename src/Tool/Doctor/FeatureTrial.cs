@@ -254,6 +254,13 @@ internal sealed class FeatureTrial : IEventHandler<FeatureTrial.TrialEvent>, ICh
 
     private async Task DeleteKeysAsync(RedisDeployment deployment)
     {
+        // Otherwise, the page for operators would list the doctor as a service that has stopped.
+        var instance = _services!.Deployment(null).Reporter.Describe().Id;
+        await deployment.RunAsync(
+            InstanceReporter.Key,
+            database => database.HashDeleteAsync(InstanceReporter.Key, instance),
+            repeatable: true);
+
         foreach (var primary in deployment.Primaries)
         {
             var cursor = "0";
