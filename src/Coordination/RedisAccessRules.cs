@@ -11,7 +11,8 @@ namespace AspireRedis.Coordination;
 /// </remarks>
 public sealed class RedisAccessRules
 {
-    private const string Strings = "+type +exists +get +mget +getrange +set +del +pttl +pexpire";
+    // StackExchange.Redis sends TTL instead of PTTL while it does not know the server, as after a failover.
+    private const string Strings = "+type +exists +get +mget +getrange +set +del +ttl +pttl +pexpire";
     private const string Hashes = "+hget +hmget +hgetall +hvals +hset +hdel +hincrby";
     private const string SortedSets = "+zadd +zrem +zcard +zcount +zrange +zrangebyscore +zrank +zscore";
     private const string MarkHashes
