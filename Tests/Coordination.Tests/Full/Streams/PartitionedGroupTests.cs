@@ -244,11 +244,10 @@ public sealed class PartitionedGroupTests(RedisFixture redis) : IClassFixture<Re
 
         gate.SetResult();
 
-        // A consumer leaves the group before it stops its partitions, so it may still start the next events itself.
         await old.DisposeAsync();
-        await client.PublishAsync(topic, [new Numbered(4)]);
-        await next.ReceivedAsync(4 - old.Received.Count);
-        Assert.Equal([4, 14, 24, 4], old.Received.Concat(next.Received).Select(m => m.Value.Number));
+        await next.ReceivedAsync(2);
+        Assert.Equal([4], old.Received.Select(m => m.Value.Number));
+        Assert.Equal([14, 24], next.Received.Select(m => m.Value.Number));
         Assert.All(next.Received, m => Assert.Equal(1, m.DeliveryCount));
     }
 

@@ -75,13 +75,13 @@ internal sealed class PartitionAssignment(
         }
         finally
         {
-            // Leave the group before releasing the leases. The other instances are then already waiting for them.
-            await LeaveAsync().ConfigureAwait(false);
             foreach (var share in _shares.Values)
             {
                 await share.End.CancelAsync().ConfigureAwait(false);
             }
 
+            // Leave the group while the running handlers finish. The other instances can then already wait for the leases.
+            await LeaveAsync().ConfigureAwait(false);
             await Task.WhenAll(_shares.Values.Select(s => s.Consuming)).ConfigureAwait(false);
         }
     }
