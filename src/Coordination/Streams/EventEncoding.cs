@@ -88,14 +88,10 @@ internal sealed class EventEncoding
         NameOrNumber,
     }
 
-    /// <summary>Adds alternating names and values to <paramref name="fields"/>.</summary>
+    /// <summary>Converts the JSON of an event to alternating names and values, and adds them to <paramref name="fields"/>.</summary>
     /// <exception cref="InvalidOperationException">The event is not written as a JSON object.</exception>
-    public void Encode(object value, List<RedisValue> fields)
+    public void Encode(ReadOnlySpan<byte> json, List<RedisValue> fields)
     {
-        var (buffer, writer) = Rent();
-        JsonSerializer.Serialize(writer, value, _json);
-        writer.Flush();
-        var json = buffer.WrittenSpan;
         var reader = new Utf8JsonReader(json, new JsonReaderOptions { MaxDepth = int.MaxValue });
         if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
         {
@@ -159,6 +155,9 @@ internal sealed class EventEncoding
             throw new StreamDecodeException($"'{_eventType}' cannot be read: {e.Message}");
         }
     }
+
+    /// <summary>Returns the JSON of a valid entry's event, without the properties that this code does not know.</summary>
+    public byte[] Reserialize(NameValueEntry[] fields) => JsonSerializer.SerializeToUtf8Bytes(Decode(fields), _json);
 
     private static bool IsInvalidData(Exception e)
         => e is JsonException or FormatException or NotSupportedException or InvalidOperationException or ArgumentException;

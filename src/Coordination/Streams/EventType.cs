@@ -84,13 +84,13 @@ internal sealed class EventType
         IReadOnlyDictionary<string, string>? headers,
         Activity? span)
     {
-        _ = _schema.SerializeChecked(value);
+        var json = _schema.SerializeChecked(value);
         var fields = new List<RedisValue>(24);
         StreamFields.AddMetadata(fields, eventId, Name, Version, occurredAt);
         AddFairnessKey(fields, value);
         StreamFields.AddHeaders(fields, headers);
         span.InjectTraceContext((name, text) => fields.AddRange([name, text]));
-        _encoding.Encode(value, fields);
+        _encoding.Encode(json, fields);
         return [.. fields];
     }
 
@@ -135,7 +135,7 @@ internal sealed class EventType
         var version = (int)StreamFields.Find(fields, StreamFields.RawSchemaVersion);
         var encoding = version == Version ? _encoding : _earlier[version].Encoding;
         List<RedisValue> known = [];
-        encoding.Encode(encoding.Decode(fields), known);
+        encoding.Encode(encoding.Reserialize(fields), known);
         return known;
     }
 
