@@ -115,7 +115,7 @@ public static class InboxExtensions
         delivery.Writes.ThrowIfWriteCameLate();
         if (facade.CurrentTransaction != transaction)
         {
-            throw new InvalidOperationException("The function of CommitAsync must not end its SQL transaction.");
+            throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");
         }
 
         // The mark comes last, so that the function can neither clear it nor roll it back to a savepoint.

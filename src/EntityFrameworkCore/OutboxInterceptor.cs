@@ -63,7 +63,7 @@ internal sealed class OutboxInterceptor(Outbox outbox) : DbCommandInterceptor, I
     {
         if (eventData.Context is { } database && InboxExtensions.IsCommitting(database))
         {
-            throw new InvalidOperationException("The function of CommitAsync must not end its SQL transaction.");
+            throw new InvalidOperationException("The function passed to CommitAsync must not commit or roll back.");
         }
 
         Find(eventData.Context)?.OnCommitting(eventData.TransactionId);

@@ -21,6 +21,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
 
     // The transaction that was open when the last row was added; null if there was none.
     private object? _addedIn;
+    private UnsavedEventGuard? _guard;
     private bool _needsSave;
     private bool _hasFailed;
     private bool _awaitsCommit;
@@ -31,6 +32,9 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
     private object? OpenTransaction => (object?)database.Database.CurrentTransaction?.TransactionId ?? AmbientTransaction;
 
     private bool HasTransactionEnded => _addedIn is not null && !_addedIn.Equals(OpenTransaction);
+
+    public static InvalidOperationException CreateUnsavedException()
+        => new("Nothing was committed, because the context has events that are not saved. Call SaveChanges first.");
 
     public void Add(OutboxEvent row)
     {
@@ -54,6 +58,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         }
 
         _rows.Add(row);
+        GuardAmbientTransaction();
         _addedIn = OpenTransaction;
         _needsSave = true;
         _hasFailed = false;
@@ -121,8 +126,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         var isSaving = _lockedIn == transaction;
         if (_needsSave && !isSaving && _rows.Exists(IsUnsaved))
         {
-            throw new InvalidOperationException(
-                "Nothing was committed, because the context has events that are not saved. Call SaveChanges first.");
+            throw CreateUnsavedException();
         }
     }
 
@@ -132,6 +136,23 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         {
             _awaitsCommit = false;
             outbox.WakeRelay();
+        }
+    }
+
+    private void GuardAmbientTransaction()
+    {
+        var ambient = AmbientTransaction;
+        if (ambient is null)
+        {
+            _guard = null;
+        }
+        else if (_guard?.Transaction == ambient)
+        {
+            _guard.IsSaved = false;
+        }
+        else
+        {
+            _guard = UnsavedEventGuard.EnlistIn(ambient);
         }
     }
 
@@ -158,6 +179,7 @@ internal sealed class PendingEvents(DbContext database, Outbox outbox)
         _needsSave = false;
         _hasFailed = false;
         _lockedIn = null;
+        _guard?.IsSaved = true;
         if (_rows.Count == 0)
         {
             return;

@@ -86,6 +86,31 @@ public sealed class ConcurrentWriterTests(PostgresFixture postgres)
     }
 
     [ProgramFact(RequiredProgram.PostgreSql)]
+    public async Task Ambient_transaction_is_aborted_if_an_event_is_not_saved()
+    {
+        var app = await StartAsync();
+
+        var exception = await Assert.ThrowsAsync<TransactionAbortedException>(async () =>
+        {
+            using var scope = new TransactionScope(TransactionScopeAsyncFlowOption.Enabled);
+            await using (var ledger = app.Open())
+            {
+                ledger.Add(new Note { Number = 1 });
+                ledger.Publish(new Numbered("a", 1));
+                await ledger.SaveChangesAsync();
+                ledger.Publish(new Numbered("a", 2));
+            }
+
+            scope.Complete();
+        });
+
+        Assert.Contains("Call SaveChanges first", exception.InnerException!.Message, StringComparison.Ordinal);
+        Assert.Empty(await app.NotesAsync());
+        await app.OutboxIsEmptyAsync();
+        Assert.Empty(app.Numbers);
+    }
+
+    [ProgramFact(RequiredProgram.PostgreSql)]
     public async Task Stalled_handler_commits_nothing_after_its_duplicate()
     {
         var stalled = new TestSignal("the first handler stalls");
