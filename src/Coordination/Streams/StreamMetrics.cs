@@ -47,7 +47,7 @@ internal static class StreamMetrics
         "Failed attempts of a consumer's own work, such as reading or acknowledging.");
 
     public static readonly UpDownCounter<long> Partitions = CoordinationDiagnostics.Meter.CreateUpDownCounter<long>(
-        "redis.stream.partitions", "{partition}", "Partitions of the group's topic that this process reads.");
+        "redis.stream.partitions", "{partition}", "Partitions of the group's stream that this process reads.");
 
     public static readonly Histogram<double> DeliveryDuration = CoordinationDiagnostics.Duration(
         "redis.stream.delivery.duration", "Time between an event and the first call to its handler.");

@@ -59,6 +59,47 @@ public sealed class FairnessFaultTests(SentinelFixture redis) : IClassFixture<Se
     }
 
     [Fact]
+    public async Task Tenant_continues_if_its_running_event_has_returned_to_the_backlog()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var topic = FairTopic("{returned}");
+        await client.PublishAsync(topic, [new Numbered(0), new Numbered(1)]);
+        await client.Groups.CreateAsync("{returned}", "g", StartPosition.Beginning);
+        var taken = await client.Deployment.EvaluateAsync(
+            RedisScript.Load<RedisConsumerGroups>("take-turns"),
+            StreamKeys.QueuesOf("{returned}", "g", epoch: 0),
+            ["g", "other", 1, 1, 0, "{}", -1, ""]);
+
+        // This state arises if instances with and without the fairness key take turns on a partition.
+        await client.Database.StreamClaimAsync("{returned}", "g", "(backlog)", 0, [(RedisValue)taken[0][0][0]]);
+        await using var group = new RunningGroup<Numbered>(client, topic, new() { Group = "g", MaxKeyConcurrency = 1 });
+
+        await group.AcknowledgedAsync(2);
+        Assert.Equal([0, 1], group.Received.Numbers());
+    }
+
+    [Fact]
+    public async Task Postponing_an_event_without_a_valid_fairness_key_delays_no_tenant()
+    {
+        await using var own = await OwnServers.StartAsync();
+        await using var client = await TestClient.ConnectAsync(own.ConnectionString);
+        var withoutKey = Numbered.Topic("{keyless}");
+        var withKey = Numbered.Topic("{keyless}")
+            .With(events => events.FairnessKey = numbered => numbered.Number == 0 ? "" : "tenant");
+        await client.PublishAsync(withoutKey, new Numbered(0));
+        var later = new RetryLaterException(TimeSpan.FromHours(1), RetryScope.FairnessKey);
+        await using var group = new RunningGroup<Numbered>(
+            client, withKey, new() { Group = "g" }, (message, _) => message.Value.Number == 0 ? throw later : Task.CompletedTask);
+        await group.RetryScheduledAsync(1);
+
+        await client.PublishAsync(withoutKey, new Numbered(1));
+
+        await group.AcknowledgedAsync(1);
+        Assert.Equal([0, 1], group.Received.Numbers());
+    }
+
+    [Fact]
     public async Task Tenant_backlog_survives_trimming_and_drains_when_Redis_is_out_of_memory()
     {
         await using var own = await OwnServers.StartAsync();

@@ -58,6 +58,8 @@ local function record_result(kind, text, delay, record)
   end
   local ticket = parse_ticket(text)
   local pending = pending_of(ticket)
+  -- The events of all tenants that were published without a key pass through the empty key, so nothing may hold it back.
+  if kind == 'hold' and ticket.key == '' then kind = 'retry' end
   if kind == 'hold' then redis.call('ZADD', holds, 'GT', now + delay, ticket.key) end
   if not pending then return finish(ticket) end
   -- After a lost reply or a failover, the entry can have another ticket. The next recovery then requeues it.
@@ -77,7 +79,16 @@ local function recover()
   end
   for _, text in ipairs(redis.call('ZRANGE', running, 0, -1)) do
     local ticket = parse_ticket(text)
-    if pending_of(ticket) then taken[ticket.id] = ticket else finish(ticket) end
+    local pending = pending_of(ticket)
+    if not pending then
+      finish(ticket)
+    elseif pending[2] == BACKLOG then
+      -- The entry had a second ticket, under which it was returned. This one would occupy a worker of its key for ever.
+      redis.call('ZREM', running, text)
+      enqueue(ticket)
+    else
+      taken[ticket.id] = ticket
+    end
   end
   for _, info in ipairs(redis.call('XINFO', 'CONSUMERS', stream, group)) do
     local name = fields_of(info)['name']
