@@ -1,4 +1,7 @@
+using System.Reflection;
 using AspireRedis.Coordination;
+using AspireRedis.LocalServers;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace AspireRedis.Testing.Tests.Cases;
 
@@ -65,6 +68,39 @@ public abstract class HistoryCases : TestHosts
 
         Assert.Equal(13, await BalanceAsync());
         Assert.Equal(3, await AppendAsync(1));
+    }
+
+    [Fact]
+    public async Task Migration_stores_a_new_order_of_items_without_counting_it_as_a_change()
+    {
+        await StartAsync(redis => DeclareAmounts(redis, amounts => amounts.Order()));
+        await Store.TransactAsync(tx => tx.AppendAsync<Amounts>("ann", new Credited("ann", 1)));
+        await Store.TransactAsync(tx => tx.AppendAsync<Amounts>("ann", new Credited("ann", 2)));
+        var other = await StoreAsync(redis => DeclareAmounts(redis, amounts => amounts.OrderDescending()));
+
+        Assert.Equal(0, (await other.RewriteAsync<Amounts>()).Rewritten);
+
+        Assert.Equal([2, 1], (await other.GetAsync<Amounts>("ann"))!.Items);
+
+        static void DeclareAmounts(RedisCoordinationBuilder redis, Func<IEnumerable<long>, IEnumerable<long>> sort)
+            => redis.Record<Amounts>(record => record
+                .StartsWith<Credited>(credited => new([credited.Amount]))
+                .Fold<Credited>((amounts, credited) => new([.. sort(amounts.Items.Append(credited.Amount))])));
+    }
+
+    [Fact]
+    public async Task Migration_finds_a_history_readable_while_an_append_is_on_its_way_to_Redis()
+    {
+        var storage = (SlowAppendStorage)DispatchProxy.Create<IStorage, SlowAppendStorage>();
+        await StartAsync(redis => storage.Install(Declare(redis).Services));
+        var appending = AppendAsync(1);
+        await storage.IsHoldingAppend.Task.WaitAsync(Harness.Eventually.DefaultBound);
+
+        var isRewritten = await Store.TransactAsync(
+            tx => ((Transaction)tx).FoldAgainAsync(Get<DeploymentRoot>().Store.Records.Of<Account>(), "ann"));
+
+        Assert.False(isRewritten);
+        Assert.Equal(1, await appending);
     }
 
     [Fact]
@@ -166,7 +202,53 @@ public abstract class HistoryCases : TestHosts
     private Task<long> AppendAsync(long amount, long? expectedVersion = null)
         => Store.TransactAsync(tx => tx.AppendAsync<Account>("ann", new Credited("ann", amount), expectedVersion));
 
+    public sealed record Amounts(List<long> Items);
+
     public sealed record CountingAccount(long Balance, int Count = 0);
 
     public sealed record CreditedWithFee(string AccountId, long Amount, long Fee = 0);
+
+    /// <summary>Makes the first transaction run again under its lock, and delays that commit until the next one is sent.</summary>
+    public class SlowAppendStorage : DispatchProxy
+    {
+        private readonly TaskCompletionSource _nextCommitIsSent = new();
+        private IStorage _storage = null!;
+        private Task<CommitOutcome>? _append;
+        private int _commits;
+
+        public TaskCompletionSource IsHoldingAppend { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        internal void Install(IServiceCollection services) => services.ChangeBackend(backend =>
+        {
+            _storage = backend.Storage;
+            backend.Storage = (IStorage)this;
+        });
+
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
+        {
+            if (args is not [Commit commit])
+            {
+                return targetMethod!.Invoke(_storage, args);
+            }
+
+            switch (Interlocked.Increment(ref _commits))
+            {
+                case 1:
+                    return Task.FromResult(new CommitOutcome([.. commit.Records]));
+                case 2:
+                    _append = CommitAfterAsync(_nextCommitIsSent.Task, commit);
+                    IsHoldingAppend.SetResult();
+                    return _append;
+                default:
+                    _nextCommitIsSent.TrySetResult();
+                    return CommitAfterAsync(_append!, commit);
+            }
+        }
+
+        private async Task<CommitOutcome> CommitAfterAsync(Task earlier, Commit commit)
+        {
+            await earlier;
+            return await _storage.CommitAsync(commit);
+        }
+    }
 }

@@ -131,6 +131,32 @@ public abstract class IndexCases : TestHosts
     }
 
     [Fact]
+    public async Task First_write_of_a_new_process_cannot_take_a_value_in_a_unique_index_that_is_not_built()
+    {
+        var old = await StoreAsync();
+        await old.WriteAsync(tx => tx.Set("bob", new Hold(null, "x", null)));
+        var current = await StoreAsync(redis => redis.Record<Hold>(Declare));
+        await current.WriteAsync(tx => tx.Set("ann", new Hold(null, null, null)));
+        var restarted = await StoreAsync(redis => redis.Record<Hold>(Declare));
+
+        await Assert.ThrowsAsync<InvalidOperationException>(() => restarted.WriteAsync(tx => tx.Set("ann", new Hold(null, "x", null))));
+    }
+
+    [Fact]
+    public async Task Entries_of_expiring_records_are_removed_after_the_last_index_was_removed()
+    {
+        await StartAsync(redis => redis.Record<Hold>(Declare));
+        await Store.WriteAsync(tx => tx.Set("a", new Hold("ann", "x", 1), TimeSpan.FromMilliseconds(50)));
+        await SoonAsync(async () => Assert.Null(await Store.GetAsync<Hold>("a")));
+        var plain = await StoreAsync(redis => redis.Record<Hold>(
+            record => record.RemoveIndex("by-owner").RemoveIndex("by-rank").RemoveIndex("code")));
+
+        await IndexSweeper.SweepAsync((RedisStore)plain, Get<TimeProvider>().GetUtcNow() + s_hour, default);
+
+        Assert.Empty(await AllEntriesAsync());
+    }
+
+    [Fact]
     public async Task Migration_removes_an_index_only_if_the_removal_is_declared()
     {
         await StartAsync(redis => redis.Record<Hold>(Declare));

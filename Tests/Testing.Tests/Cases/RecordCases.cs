@@ -144,6 +144,28 @@ public abstract class RecordCases : TestHosts
     }
 
     [Fact]
+    public async Task Class_that_derives_from_a_stack_is_rejected()
+    {
+        await StartAsync();
+        var editor = new Editor(new UndoStack());
+
+        var exception = await Assert.ThrowsAsync<InvalidOperationException>(() => Store.WriteAsync(tx => tx.Set("a", editor)));
+
+        Assert.Contains("reverse order", exception.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Record_name_with_the_prefix_of_jobs_is_rejected()
+    {
+        await StartAsync();
+
+        var exception = await Assert.ThrowsAsync<InvalidOperationException>(
+            () => Store.WriteAsync(tx => tx.Set("a", new RecurringJobNote("text"))));
+
+        Assert.Contains("reserved", exception.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Later_value_that_its_constructor_would_reject_is_not_stored()
     {
         await StartAsync();
@@ -366,6 +388,12 @@ public abstract class RecordCases : TestHosts
     public sealed record Renamed(long Amount = 0);
 
     public sealed record Basket<T>(List<T> Items);
+
+    public sealed class UndoStack : Stack<string>;
+
+    public sealed record Editor(UndoStack Undo);
+
+    public sealed record RecurringJobNote(string Text);
 
     public sealed record Box<T>(T Value);
 

@@ -159,7 +159,8 @@ internal sealed class Schema
 
     private void CheckCreation(JsonTypeInfo info, string path)
     {
-        if (Reflected.IsOfFramework(info.Type) && info.Type.Name.Contains("Stack", StringComparison.Ordinal))
+        var frameworkTypes = Reflected.WithBaseClasses(info.Type).Where(Reflected.IsOfFramework);
+        if (frameworkTypes.Any(type => type.Name.Contains("Stack", StringComparison.Ordinal)))
         {
             throw CreateSchemaException(path, "A stack would come back in reverse order. Use a list.");
         }

@@ -128,7 +128,8 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
     }
 
     /// <summary>Returns the text that tells the sweep which entries an expired record has left; null if it never expires.</summary>
-    public string? SweepNoteOf(string id) => ExpiresAt is null ? null : $"{string.Join(' ', Lists)}\n{id}";
+    public string? SweepNoteOf(string id)
+        => ExpiresAt is null || Lists.Length == 0 ? null : $"{string.Join(' ', Lists)}\n{id}";
 
     public override string ToString()
     {

@@ -14,16 +14,19 @@ internal sealed class RecordType
 {
     private const int MaxIdBytes = 512;
 
+    // Permissions and the restore of a region recognize the records of jobs by this prefix, so no other type may use it.
+    private const string JobPrefix = "recurring-job-";
+
     private readonly Dictionary<int, Schema> _earlier;
     private readonly string _shapeWithUnknown;
 
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or an option is invalid.</exception>
     public RecordType(Type type, RecordDeclaration options, JsonSerializerOptions json)
     {
-        Validate(type, options);
-
         Options = options;
         Name = TypeName.Of(type, options.Name);
+        Validate(type, Name, options);
+
         var isNamed = options.Name is not null;
         Layout = new PartitionLayout(Name, options.Partitions, type, isNamed, options.IndexLabels);
         Schema = new Schema(type, json);
@@ -55,7 +58,7 @@ internal sealed class RecordType
     public static string LockOf(string key)
     {
         // The permissions of a job name its id. The suffix keeps an id such as 'a:queue' apart from another lock's queue.
-        if (key.StartsWith("recurring-job-", StringComparison.Ordinal))
+        if (key.StartsWith(JobPrefix, StringComparison.Ordinal))
         {
             return $"lock:{key}:record";
         }
@@ -206,8 +209,15 @@ internal sealed class RecordType
         return record.ToBytes();
     }
 
-    private static void Validate(Type type, RecordDeclaration options)
+    private static void Validate(Type type, string name, RecordDeclaration options)
     {
+        if (name.StartsWith(JobPrefix, StringComparison.Ordinal) && type.Assembly != typeof(RecordType).Assembly)
+        {
+            throw new InvalidOperationException(
+                $"The record {type} has the name '{name}', but names that begin with '{JobPrefix}' are reserved. "
+                + "Declare another Name.");
+        }
+
         if (options.Upcasts.Keys.Any(earlier => earlier >= options.Version))
         {
             throw new InvalidOperationException(

@@ -23,9 +23,9 @@ internal sealed class RecordTypes
 
     public JsonSerializerOptions Json { get; }
 
-    /// <summary>Gets the types that declare an index.</summary>
+    /// <summary>Gets the types that declare an index, or the removal of one.</summary>
     public IEnumerable<RecordType> Indexed
-        => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count > 0);
+        => _configured.Keys.Select(Of).Where(type => type.Options.Indexes.Count + type.Options.RemovedIndexes.Count > 0);
 
     /// <summary>Returns the description of a type or, in a hierarchy, that of its root.</summary>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or it has no valid and unique name.</exception>

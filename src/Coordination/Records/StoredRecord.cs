@@ -56,4 +56,7 @@ internal sealed record RecordWrite(
 {
     /// <summary>Gets the number of events in the record's history; 0 if it has none.</summary>
     public long HistoryVersion { get; init; }
+
+    /// <summary>Gets or sets the index entries of the new value; null until they are first needed.</summary>
+    public List<Placement>? Places { get; set; }
 }

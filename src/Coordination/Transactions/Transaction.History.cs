@@ -1,3 +1,5 @@
+using System.Text.Json.Nodes;
+
 namespace AspireRedis.Coordination;
 
 // Keeps the records that are the fold of their events.
@@ -75,10 +77,9 @@ internal sealed partial class Transaction
                 $"The record '{key}' has unknown properties. Upgrade this instance, or increase the Version.");
         }
 
-        // Events never change, so the commit needs to check only the record.
         var fold = RecordFold.Of(type);
         var version = Memberships.Of(earlier).Version;
-        var state = await fold.FoldAsync(type, id, version, store.Events, cache.GetAsync).ConfigureAwait(false);
+        var state = await fold.FoldAsync(type, id, version, store.Events, ReadEventAsync).ConfigureAwait(false);
         var json = type.Serialize(state!);
         if (earlier.Shape == type.Shape && earlier.Json.Span.SequenceEqual(json))
         {
@@ -90,7 +91,29 @@ internal sealed partial class Transaction
         {
             HistoryVersion = version,
         });
-        return true;
+
+        // Some sets have another order in each process. If that counted as a change, a rewrite under load would never end.
+        return earlier.Shape != type.Shape || !HaveSameValues(earlier.Json.Span, json);
+    }
+
+    private static bool HaveSameValues(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other)
+    {
+        var first = JsonNode.Parse(one);
+        var second = JsonNode.Parse(other);
+        return JsonComparison.FindLoss(first, second) is null && JsonComparison.FindLoss(second, first) is null;
+    }
+
+    /// <summary>Reads an event of a history. Events never change, so the commit checks only those that are missing.</summary>
+    private async Task<StoredValue> ReadEventAsync(string address)
+    {
+        var stored = await cache.GetAsync(address).ConfigureAwait(false);
+        if (stored.Value is null)
+        {
+            // The record may come from a commit of this process that has not reached Redis yet.
+            await ReadStoredAsync(address).ConfigureAwait(false);
+        }
+
+        return stored;
     }
 
     private async Task<StoredRecord?> ReadFoldedAsync(RecordType type, string key)

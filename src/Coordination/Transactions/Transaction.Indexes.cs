@@ -22,7 +22,6 @@ internal sealed partial class Transaction
 
         var list = declared.GetListName(value, partitionKey, store.Records.Json);
         var tag = partitionKey is null ? type.Layout.Tags[0] : type.TagOf(partitionKey);
-        await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
         var catalog = await ReadCatalogAsync(type, tag).ConfigureAwait(false);
         catalog.ThrowIfNotBuilt(declared);
 
@@ -38,6 +37,9 @@ internal sealed partial class Transaction
     /// <summary>Reads the catalog. A first run uses the copy of this process, because the commit checks it.</summary>
     public async ValueTask<IndexCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
+        // Until a rewrite has stored a catalog, the stored layout names the indexes.
+        await store.Storage.EnsureAsync(type.Layout, store: false, CancellationToken.None).ConfigureAwait(false);
+
         var key = IndexCatalog.KeyOf(type, tag);
         if (commit.IsFirstRun && type.Catalogs.TryGetValue(tag, out var stored))
         {
@@ -153,9 +155,9 @@ internal sealed partial class Transaction
         var lists = await UpdateListsAsync(key, write, earlier, before.Lists).ConfigureAwait(false);
 
         long? expiresAt = null;
-        if (lists.Length > 0)
+        if (write.Json is not null && type.Options.Indexes.Count > 0)
         {
-            expiresAt = await ExpiryOfAsync(key, write, earlier is not null, before).ConfigureAwait(false);
+            expiresAt = await ExpiryOfAsync(key, write, earlier, before).ConfigureAwait(false);
         }
 
         var after = new Memberships(lists, expiresAt, write.HistoryVersion);
@@ -228,16 +230,17 @@ internal sealed partial class Transaction
         }
     }
 
-    private async ValueTask<long?> ExpiryOfAsync(string key, RecordWrite write, bool exists, Memberships before)
+    private async ValueTask<long?> ExpiryOfAsync(string key, RecordWrite write, StoredRecord? earlier, Memberships before)
     {
         var timeToLive = write.TimeToLive;
-        if (timeToLive is null && before.Lists.Length > 0)
+        if (timeToLive is null && earlier is not null)
         {
-            return before.ExpiresAt;
-        }
+            if (before.Lists.Length > 0 || write.Type.IsCurrent(earlier))
+            {
+                return before.ExpiresAt;
+            }
 
-        if (timeToLive is null && exists)
-        {
+            // Code without indexes may have written the record, and does not store its expiry.
             timeToLive = await store.Storage.TimeToLiveAsync(key).ConfigureAwait(false);
         }
 
@@ -293,6 +296,13 @@ internal sealed partial class Transaction
             return [];
         }
 
+        // Each FindAsync looks at all earlier writes, so their records are deserialized only once.
+        write.Places ??= FindPlaces(write);
+        return write.Places;
+    }
+
+    private List<Placement> FindPlaces(RecordWrite write)
+    {
         var record = write.Type.Schema.Deserialize(write.Json);
         var places = write.Type.Options.Indexes.Values
             .Select(index => index.Place(record, write.Id, store.Records.Json));
