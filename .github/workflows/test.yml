@@ -50,12 +50,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [availability, capacity, cluster, glue, locks, orders, orders-peer, regions, schedules, streams, transactions]
+        suite: [availability, cluster, fairness, glue, locks, orders, orders-peer, outbox, regions, schedules, streams, transactions]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
       # The runner already has Node.js, for the comparisons with npm packages.
-      - run: eng/setup ${{ (matrix.suite == 'orders-peer' || matrix.suite == 'transactions') && '--postgres' || '' }}
+      - run: eng/setup ${{ contains(fromJSON('["orders-peer", "outbox", "transactions"]'), matrix.suite) && '--postgres' || '' }}
       - run: dotnet run -c Release --project Benchmarks -- ${{ matrix.suite }} --quick

@@ -1,6 +1,5 @@
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Npgsql;
 
 namespace AspireRedis.Benchmarks.Orders;
 
@@ -11,20 +10,14 @@ internal sealed class SqlShopSystem : IAsyncDisposable
 
     private static readonly TimeSpan s_bound = TimeSpan.FromMinutes(5);
 
-    private readonly LocalPostgres _postgres = new(
+    private readonly PeerDatabase _database = new(
         "shared_buffers=512MB", "max_wal_size=4GB", "max_connections=200", "jit=off", "random_page_cost=1.1", "autovacuum_naptime=10s");
-    private readonly List<LocalPostgres> _standbys = [];
     private readonly List<ServiceProcess> _services = [];
     private readonly MailFolder _mails = new();
     private readonly string _orders = ShopServices.NewUrl();
-    private readonly NpgsqlDataSource _database;
     private long _placed;
 
-    public SqlShopSystem() => _database = NpgsqlDataSource.Create(ConnectionString);
-
     public Uri Orders => new($"{_orders}/orders");
-
-    private string ConnectionString => $"{_postgres.ConnectionString};Database=postgres;SSL Mode=Disable;GSS Encryption Mode=Disable";
 
     /// <summary>Builds the peer, and returns the path of its program.</summary>
     public static async Task<string> BuildAsync()
@@ -42,14 +35,14 @@ internal sealed class SqlShopSystem : IAsyncDisposable
     public async Task StartAsync(int products)
     {
         var program = await BuildAsync();
-        await _postgres.WaitUntilReadyAsync();
-        await QueryAsync(await File.ReadAllTextAsync(Path.Combine(Repository.Root, Project, "schema.sql")));
-        await QueryAsync($"insert into products select 'P-' || i, 9.90, 1000000 from generate_series(0, {products - 1}) i");
+        await _database.WaitUntilReadyAsync();
+        await _database.QueryAsync(await File.ReadAllTextAsync(Path.Combine(Repository.Root, Project, "schema.sql")));
+        await _database.QueryAsync($"insert into products select 'P-' || i, 9.90, 1000000 from generate_series(0, {products - 1}) i");
 
         var inventory = ShopServices.NewUrl();
         var environment = new Dictionary<string, string?>
         {
-            ["ConnectionStrings__shop"] = ConnectionString, ["ServiceKey"] = ShopKeys.Service, ["PickupFolder"] = _mails.Outbox,
+            ["ConnectionStrings__shop"] = _database.ConnectionString, ["ServiceKey"] = ShopKeys.Service, ["PickupFolder"] = _mails.Outbox,
             ["InventoryUrl"] = inventory, ["OrdersUrl"] = _orders,
         };
         ShopServices.RunAsDeployed(environment);
@@ -62,18 +55,7 @@ internal sealed class SqlShopSystem : IAsyncDisposable
     }
 
     /// <summary>Starts standbys, and makes each commit wait for all of them.</summary>
-    public async Task AddStandbysAsync(int count)
-    {
-        for (var i = 0; i < count; i++)
-        {
-            _standbys.Add(_postgres.StartReplica());
-            await _standbys[^1].WaitUntilReadyAsync();
-        }
-        await QueryAsync($"alter system set synchronous_standby_names = '{count} (*)'");
-        await QueryAsync("select pg_reload_conf()");
-        var areSynchronous = $"select count(*) = {count} from pg_stat_replication where sync_state = 'sync'";
-        await Poll.UntilAsync(async _ => await QueryAsync(areSynchronous) is true ? null : "not yet", s_bound, "the standbys are synchronous");
-    }
+    public Task AddStandbysAsync(int count) => _database.AddStandbysAsync(count);
 
     /// <summary>Waits until the new orders have their emails and count as sold, and all messages are handled.</summary>
     /// <param name="orders">The number of orders since the last call. Each has one item.</param>
@@ -88,7 +70,7 @@ internal sealed class SqlShopSystem : IAsyncDisposable
                 select from wolverine_notifications.wolverine_incoming_envelopes where status <> 'Handled' union all
                 select from wolverine_orders.wolverine_outgoing_envelopes)
             """;
-        await Poll.UntilAsync(async _ => await QueryAsync(isSettled) is true ? null : "not yet", s_bound, "all messages are handled", default);
+        await _database.WaitUntilAsync(isSettled, "all messages are handled");
     }
 
     public async ValueTask DisposeAsync()
@@ -98,17 +80,6 @@ internal sealed class SqlShopSystem : IAsyncDisposable
             await service.DisposeAsync();
         }
         await _database.DisposeAsync();
-        await _postgres.DisposeAsync();
-        foreach (var standby in _standbys)
-        {
-            await standby.DisposeAsync();
-        }
         _mails.Dispose();
-    }
-
-    private async Task<object?> QueryAsync(string sql)
-    {
-        await using var command = _database.CreateCommand(sql);
-        return await command.ExecuteScalarAsync();
     }
 }

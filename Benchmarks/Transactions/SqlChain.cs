@@ -2,32 +2,28 @@ using System.Net.Http.Json;
 using AspireRedis.Benchmarks.Orders;
 using AspireRedis.Harness;
 using AspireRedis.LocalServers;
-using Npgsql;
 
 namespace AspireRedis.Benchmarks.Transactions;
 
 /// <summary>
-/// Measures the peer on PostgreSQL: each call changes a row and publishes an event, whose handler changes another row. HTTP only starts
-/// a round; the callers run in the peer's process (Benchmarks/SqlShop/Chain.cs).
+/// Measures EF Core and Wolverine on PostgreSQL: each call changes a row and publishes an event, whose handler changes another row.
+/// An HTTP request only starts each measurement. The calls run inside the measured process (Benchmarks/SqlShop/Chain.cs).
 /// </summary>
 internal sealed class SqlChain : IAsyncDisposable
 {
     // Redis does not wait for its disk by default, so PostgreSQL does not either.
-    private readonly LocalPostgres _primary = new(
+    private readonly PeerDatabase _database = new(
         "fsync=off", "full_page_writes=off", "synchronous_commit=remote_write", "shared_buffers=256MB", "max_wal_size=4GB",
         "max_connections=200", "jit=off", "random_page_cost=1.1", "autovacuum_naptime=10s");
-    private readonly List<LocalPostgres> _replicas = [];
     private readonly HttpClient _http = new();
     private readonly string _url = ShopServices.NewUrl();
     private ServiceProcess? _service;
 
-    private string ConnectionString => $"{_primary.ConnectionString};Database=postgres;SSL Mode=Disable;GSS Encryption Mode=Disable";
-
     public async Task StartAsync()
     {
         var program = await SqlShopSystem.BuildAsync();
-        await _primary.WaitUntilReadyAsync();
-        await QueryAsync($"""
+        await _database.WaitUntilReadyAsync();
+        await _database.QueryAsync($"""
             create table counters (id int primary key, value bigint not null) with (fillfactor = 70);
             create table totals (id int primary key, value bigint not null) with (fillfactor = 70);
             insert into counters select i, 0 from generate_series(0, {TransactionsSuite.Records - 1}) i;
@@ -35,26 +31,15 @@ internal sealed class SqlChain : IAsyncDisposable
             analyze;
             """);
         // No caller has to wait for a connection.
-        var environment = new Dictionary<string, string?> { ["ConnectionStrings__shop"] = $"{ConnectionString};Maximum Pool Size=64" };
+        var connection = $"{_database.ConnectionString};Maximum Pool Size=64";
+        var environment = new Dictionary<string, string?> { ["ConnectionStrings__shop"] = connection };
         ShopServices.RunAsDeployed(environment);
         _service = ServiceProcess.StartDotNet(program, environment, ["chain", "--urls", _url]);
         await _service.WaitHealthyAsync(new Uri($"{_url}/health"));
     }
 
     /// <summary>Starts replicas, and makes each commit wait for all of them.</summary>
-    public async Task AddReplicasAsync(int count)
-    {
-        for (var i = 0; i < count; i++)
-        {
-            _replicas.Add(_primary.StartReplica());
-            await _replicas[^1].WaitUntilReadyAsync();
-        }
-        await QueryAsync($"alter system set synchronous_standby_names = '{count} (*)'");
-        await QueryAsync("select pg_reload_conf()");
-        var areSynchronous = $"select count(*) = {count} from pg_stat_replication where sync_state = 'sync'";
-        await Poll.UntilAsync(async _ => await QueryAsync(areSynchronous) is true ? null : "not yet",
-            TimeSpan.FromMinutes(1), "the replicas are synchronous");
-    }
+    public Task AddReplicasAsync(int count) => _database.AddStandbysAsync(count);
 
     /// <summary>Runs a round, and returns the chains per second.</summary>
     public async Task<double> MeasureAsync(TimeSpan length)
@@ -66,7 +51,7 @@ internal sealed class SqlChain : IAsyncDisposable
             throw new InvalidOperationException($"The round on PostgreSQL failed:\n{_service!.Output}");
         }
         // Otherwise, the handled messages would slow down the next round, and their clean-up would slow down the round on Redis.
-        await QueryAsync("truncate wolverine_chain.wolverine_incoming_envelopes");
+        await _database.QueryAsync("truncate wolverine_chain.wolverine_incoming_envelopes");
         return await response.Content.ReadFromJsonAsync<double>();
     }
 
@@ -77,18 +62,6 @@ internal sealed class SqlChain : IAsyncDisposable
         {
             await _service.DisposeAsync();
         }
-        await _primary.DisposeAsync();
-        foreach (var replica in _replicas)
-        {
-            await replica.DisposeAsync();
-        }
-    }
-
-    private async Task<object?> QueryAsync(string sql)
-    {
-        // PostgreSQL stops only after all clients have disconnected.
-        await using var database = NpgsqlDataSource.Create(ConnectionString);
-        await using var command = database.CreateCommand(sql);
-        return await command.ExecuteScalarAsync();
+        await _database.DisposeAsync();
     }
 }
