@@ -63,7 +63,7 @@ public abstract class EvolutionCases : TestHosts
         var current = await StoreAsync(redis => redis.Record<Person<AddressWithZip>>(record => record.Name("person")));
         for (var step = 0; step < 100; step++)
         {
-            // Few cities make addresses that old code cannot tell apart.
+            // With only three cities, some addresses differ only in the zip code, which old code cannot see.
             var addresses = Enumerable.Range(0, 5).Select(i => new AddressWithZip($"city{random.Next(3)}", $"zip{i}")).ToArray();
             var before = new Person<AddressWithZip>(
                 Age: 1, addresses[0], [addresses[1], addresses[2]], new() { ["a"] = addresses[3], ["b"] = addresses[4] });
@@ -159,7 +159,10 @@ public abstract class EvolutionCases : TestHosts
     private static void AssertSame(Upgrade upgrade, JsonNode? expected, JsonNode? actual)
         => Assert.True(JsonNode.DeepEquals(expected, actual), $"{upgrade}: {expected?.ToJsonString()} became {actual?.ToJsonString()}.");
 
-    /// <summary>Changes one record in turns. The model has the last name and value of each field.</summary>
+    /// <summary>
+    /// Lets the old and the new release change one record alternately. The dictionary <c>model</c> tracks the expected
+    /// name and value of each field.
+    /// </summary>
     private async Task WriteInTurnsAsync(Random random, Upgrade upgrade, bool startsOld, IRedisStore oldStore, IRedisStore newStore)
     {
         var id = $"{startsOld}";
@@ -199,7 +202,7 @@ public abstract class EvolutionCases : TestHosts
                 Assert.False(isOwnRecord || upgrade.IsReadableBy(isOld), $"{upgrade}: {e.Message}");
             }
 
-            // A read could hide a lost value behind an exception, so this checks the stored JSON too.
+            // If reading the record throws, a lost value would go unnoticed, so check the stored JSON too.
             var key = $"{upgrade.Name}:{{default}}:{id}";
             var stored = StoredRecord.Parse(key, (await Get<DeploymentRoot>().Backend.Storage.ReadAsync(key, default)).Value)!;
             var expected = new JsonObject(model.Values.Select(field => KeyValuePair.Create(field.Name, field.Value?.DeepClone())));
@@ -231,7 +234,7 @@ public abstract class EvolutionCases : TestHosts
 
     private sealed record Upgrade(string Name, Change Change, GeneratedType Old, GeneratedType New, bool HasUpcast)
     {
-        /// <summary>Returns whether the documentation promises that an instance can change every record.</summary>
+        /// <summary>Returns whether, according to the documentation, an instance can change every record.</summary>
         public bool IsReadableBy(bool isOld)
         {
             if (HasUpcast)

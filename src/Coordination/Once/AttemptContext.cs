@@ -26,7 +26,7 @@ public abstract record AttemptContext
     /// <param name="cancellationToken">The token to monitor for cancellation requests. A cancelled call may still take effect.</param>
     /// <returns>true if this call applied the write; false if an earlier call did, or if the work has already finished.</returns>
     /// <exception cref="ArgumentException">The name is empty or too long, or the options declare the write repeatable.</exception>
-    /// <exception cref="PartitionException">The function used another partition in each run.</exception>
+    /// <exception cref="PartitionException">The function used different partitions in different runs.</exception>
     /// <exception cref="InvalidOperationException">The attempt has ended, has used this name, or has begun its final commit.</exception>
     [OverloadResolutionPriority(1)] // Otherwise, the compiler would take 'new() { ... }' for a CancellationToken.
     public Task<bool> OnceAsync(
@@ -60,7 +60,9 @@ public abstract record AttemptContext
     public Task<bool> OnceAsync(string name, Action<IRedisTransaction> transaction, CancellationToken cancellationToken)
         => OnceAsync(name, transaction, null, cancellationToken);
 
-    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    /// <summary>
+    /// Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would treat as an action.
+    /// </summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     public Task<bool> OnceAsync<TValue>(
         string name,

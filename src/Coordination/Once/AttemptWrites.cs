@@ -2,7 +2,9 @@ using System.Runtime.ExceptionServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Orders the named writes, the final commit and the end of one attempt. Safe for concurrent use.</summary>
+/// <summary>
+/// Makes the named writes, the final commit and the end of an attempt happen in that sequence. Safe for concurrent use.
+/// </summary>
 internal sealed class AttemptWrites
 {
     // No named write can have this name.
@@ -35,7 +37,10 @@ internal sealed class AttemptWrites
     }
 
     /// <summary>Refuses further writes, and waits for those that are still running. Throws the exception of one that fails.</summary>
-    /// <remarks>Otherwise, such a write could be lost, or be applied after the next event or the give-up handler.</remarks>
+    /// <remarks>
+    /// Otherwise, such a write could be lost, or be applied after the handler of the next event or an
+    /// <c>IGiveUpHandler</c> has run.
+    /// </remarks>
     public async Task EndAsync()
     {
         Task<Exception?>[] started;

@@ -3,7 +3,7 @@ namespace AspireRedis.Coordination;
 /// <summary>Runs the transactions that read and write <see cref="Marks"/>. Implementations are safe for concurrent use.</summary>
 internal interface IMarkStore
 {
-    /// <summary>Runs a transaction for a unit of work. The transaction may write without being repeatable.</summary>
+    /// <summary>Runs a transaction for a unit of work. It may write without <c>IsRepeatable</c>.</summary>
     Task<T> TransactAsync<T>(
         UnitOfWork? work,
         Func<IRawTransaction, Task<T>> function,

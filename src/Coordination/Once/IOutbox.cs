@@ -8,7 +8,7 @@ internal interface IOutbox
     /// <summary>Returns true if the relay has something to publish now.</summary>
     Task<bool> HasDueEventsAsync(CancellationToken cancellationToken);
 
-    /// <summary>Returns true if the inbox has the final commit of an event.</summary>
+    /// <summary>Returns true if the inbox records an event as handled.</summary>
     Task<bool> HasHandledAsync(MarkKeys keys, CancellationToken cancellationToken);
 
     void WakeRelay();

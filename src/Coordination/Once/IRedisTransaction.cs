@@ -6,7 +6,8 @@ namespace AspireRedis.Coordination;
 /// <remarks>
 /// A record is identified by its type and an id of 1 to 512 bytes, and stored as JSON. Values are copied at the call, so later changes to
 /// an object need another <see cref="Set"/>. A transaction can make up to 10,000 changes. Each member throws a
-/// <see cref="PartitionException"/> if it leads to a second partition. Safe for concurrent use, so you can await several reads together.
+/// <see cref="PartitionException"/> if it would use a second partition. Safe for concurrent use, so you can await
+/// several reads together.
 /// </remarks>
 public interface IRedisTransaction
 {
@@ -24,7 +25,8 @@ public interface IRedisTransaction
     /// <param name="id">The id of the record.</param>
     /// <param name="value">The record.</param>
     /// <param name="timeToLive">
-    /// The time after which Redis deletes the record. Null keeps its current time, and <see cref="Timeout.InfiniteTimeSpan"/> removes it.
+    /// The time after which Redis deletes the record. Null keeps the current expiry, and
+    /// <see cref="Timeout.InfiniteTimeSpan"/> removes the expiry.
     /// </param>
     /// <exception cref="InvalidOperationException">JSON cannot restore the type, or its name belongs to another class.</exception>
     [SuppressMessage("Naming", "CA1716", Justification = "The usual term. It is a keyword only in Visual Basic, which can escape it.")]
@@ -76,7 +78,10 @@ public interface IRedisTransaction
     void Send<T>(T message)
         where T : class;
 
-    /// <summary>Returns the id and the record that have a unique value, including this transaction's own changes; null if none.</summary>
+    /// <summary>
+    /// Finds a record by its value in a unique index, including this transaction's own changes. Returns the id and the
+    /// record; null if there is none.
+    /// </summary>
     /// <param name="index">The name of the unique index.</param>
     /// <param name="value">The value, of the type that the index declares.</param>
     /// <param name="partitionKey">The partition key, if the index is <c>UniquePerPartitionKey</c>; otherwise, null.</param>

@@ -15,14 +15,17 @@ internal sealed record MarkKeys(string Home, string Family, string Id)
     /// <summary>Gets the name of the sorted set that lists the unfinished work of a group or a job; null if there is none.</summary>
     public string? Owner { get; init; }
 
-    /// <summary>Gets the score in that sorted set: the epoch of the group, or the number of the job's occurrence.</summary>
+    /// <summary>
+    /// Gets the score in that sorted set: the group's epoch, which a restart of the group increases, or the number of
+    /// the job's occurrence.
+    /// </summary>
     public long Generation { get; init; }
 
     public string HomeKey => KeyIn(Home);
 
     public string UnfinishedKey => $"handled:{Home}:{Family}:unfinished:{Owner}";
 
-    // Most events are handled without marks, so the hash is computed on first use.
+    // Most events are handled without marks, so the id is hashed only on first use.
     private string Hash
     {
         get => field ??= HashOf(Id);

@@ -2,12 +2,17 @@ using System.Text;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Remembers which named writes and which final commit of a unit of work have taken effect. Safe for concurrent use.</summary>
+/// <summary>
+/// Stores marks. A mark records that a named write or the final commit of an event, job or request was applied. Safe
+/// for concurrent use.
+/// </summary>
 /// <remarks>
-/// A commit cannot span partitions, so each partition that the work writes to has a hash. A write sets its own field there, in the same
-/// commit. The value is the hash tag, followed by a result if there is one. Each write starts in the home hash. To run elsewhere, it sets
-/// its field to the tag of that partition instead, and continues there. A field is set only once, so all attempts follow the same chain.
-/// Only one can commit at its end. The home hash lists all partitions, so that the marks can expire.
+/// A commit cannot span partitions, so the marks are in one Redis hash for each partition that the work writes to. A
+/// write sets its own field there, in the same commit. The value is the partition's hash tag, followed by a result if
+/// there is one. Each write starts in the "home hash", which is in the partition of the event, job or request. To run
+/// elsewhere, it sets its field to the tag of that partition instead, and continues there. A field is set only once, so
+/// all attempts follow the same chain of fields. Only one attempt can commit at the end of the chain. The home hash
+/// lists the other partitions, so that their hashes can be found and expired.
 /// </remarks>
 /// <param name="store">The store.</param>
 /// <param name="keys">The keys.</param>
@@ -25,7 +30,10 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     public MarkKeys Keys => keys;
 
-    /// <summary>Closes and releases the unfinished work of a group or a job, up to the generation of <paramref name="keys"/>.</summary>
+    /// <summary>
+    /// Records the unfinished work of a consumer group or a job as finished, and lets its marks expire. Skips work with
+    /// a higher <see cref="MarkKeys.Generation"/> than <paramref name="keys"/>.
+    /// </summary>
     public static async Task AbandonAllAsync(IMarkStore store, MarkKeys keys, CancellationToken cancellationToken)
     {
         string[] members;
@@ -62,7 +70,7 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         }
     }
 
-    /// <summary>Reads what one partition knows about a write.</summary>
+    /// <summary>Reads the mark of a write in one partition.</summary>
     public async Task<Mark> ReadAsync(IRawTransaction tx, string partition, string field)
     {
         tx.Use(keys.KeyIn(partition));
@@ -119,7 +127,7 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
         }
     }
 
-    /// <summary>Makes a slot point to another partition, unless it is already set.</summary>
+    /// <summary>Makes a <see cref="MarkSlot"/> point to another partition, unless it is already set.</summary>
     /// <returns>The partition to which the slot points; null if the write was applied in this slot, or the work has finished.</returns>
     public async Task<string?> ForwardAsync(MarkSlot slot, string target, CancellationToken cancellationToken)
     {
@@ -177,7 +185,10 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     }
 
     /// <summary>Records that the work has finished, and lets the hashes in other partitions expire. The home hash stays.</summary>
-    /// <remarks>The home hash is closed first. After a crash at any point, the retry finds it, and repeats only this method.</remarks>
+    /// <remarks>
+    /// The home hash is closed first. After a crash at any point, the retry finds it closed, and repeats only this
+    /// method.
+    /// </remarks>
     public async Task CloseAsync(TimeSpan window, CancellationToken cancellationToken)
     {
         var state = await UpdateAsync(keys.Home, CloseHomeAsync, cancellationToken).ConfigureAwait(false);
@@ -220,7 +231,9 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
 
     private bool IsFinalAtHome(string partition, string field) => field == FinalCommit && partition == keys.Home;
 
-    /// <summary>Returns the last slot of the final commit and its mark, once that is durable.</summary>
+    /// <summary>
+    /// Follows the final commit's chain of fields. Returns the last field and its mark, once that is durable.
+    /// </summary>
     private async Task<(MarkSlot Slot, Mark Mark)> FollowCommitAsync(CancellationToken cancellationToken)
     {
         var slot = new MarkSlot(keys.Home, FinalCommit);
@@ -336,10 +349,10 @@ internal sealed class Marks(IMarkStore store, MarkKeys keys, TimeSpan? lifetime 
     }
 }
 
-/// <summary>One field in the chain of a write.</summary>
-/// <param name="Partition">The partition of the hash.</param>
+/// <summary>One field in the chain that leads to the mark of a write; see <see cref="Marks"/>.</summary>
+/// <param name="Partition">The partition of the Redis hash that contains the field.</param>
 /// <param name="Write">The name of the chain's first field.</param>
-/// <param name="Step">The position in the chain, which may return to a partition.</param>
+/// <param name="Step">The position in the chain. A chain can visit the same partition twice.</param>
 internal sealed record MarkSlot(string Partition, string Write, int Step = 0)
 {
     public string Field => Step < 2 ? Write : $"{Step}:{Write}";
@@ -347,7 +360,7 @@ internal sealed record MarkSlot(string Partition, string Write, int Step = 0)
     public MarkSlot Next(string partition) => new(partition, Write, Step + 1);
 }
 
-/// <summary>What one partition knows about a write.</summary>
+/// <summary>The data that one partition stores about a write; see <see cref="Marks"/>.</summary>
 /// <param name="State">The state of the partition's hash.</param>
 /// <param name="Partition">The partition of the write; null if the hash has no field for it.</param>
 /// <param name="Result">The bytes that the write has stored.</param>
@@ -366,7 +379,10 @@ internal enum MarkPhase
     Closed,
 }
 
-/// <summary>The field <c>state</c> of a hash: the digit of the phase, followed by the hash tags of the other partitions.</summary>
+/// <summary>
+/// The field <c>state</c> in a Redis hash of <see cref="Marks"/>: the phase as a digit, followed by the hash tags of
+/// the other partitions.
+/// </summary>
 internal sealed record MarkState(MarkPhase Phase, string Tags)
 {
     public bool IsClosed => Phase == MarkPhase.Closed;

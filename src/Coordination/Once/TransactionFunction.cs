@@ -2,7 +2,7 @@ using System.Runtime.CompilerServices;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Refuses functions that would go on after their transaction has committed.</summary>
+/// <summary>Refuses functions that would keep running after their transaction has committed.</summary>
 internal static class TransactionFunction
 {
     public const string NotAwaited

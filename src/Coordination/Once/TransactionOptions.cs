@@ -10,8 +10,9 @@ public sealed class TransactionOptions
     /// <see cref="ILeaseProvider"/>, and must be in the transaction's partition. The default is an empty list.
     /// </summary>
     /// <remarks>
-    /// Transactions need no locks among themselves. Use one to wait for code that holds it over several steps. The function first runs
-    /// without the locks. If one has a holder or a waiter, or after a conflict, the library acquires them and runs the function again.
+    /// Transactions need no locks among themselves. Use a lock to wait for other code that holds it over several steps.
+    /// The function first runs without the locks. If one has a holder or a waiter, or after a conflict, the library
+    /// acquires them and runs the function again.
     /// </remarks>
     public IReadOnlyList<string> Locks { get; set; } = [];
 

@@ -3,7 +3,10 @@ using System.Runtime.ExceptionServices;
 namespace AspireRedis.Coordination;
 
 /// <summary>One attempt at work that may be repeated: a delivery, a run of a job, or a request. Safe for concurrent use.</summary>
-/// <remarks>It runs the named writes and the final commit. <see cref="Current"/> only detects undeclared writes.</remarks>
+/// <remarks>
+/// It runs the named writes and the final commit. <see cref="Current"/> serves only to reject other writes that are not
+/// repeatable.
+/// </remarks>
 internal class UnitOfWork : IDisposable
 {
     private const int MaxNameLength = 256;
@@ -15,7 +18,7 @@ internal class UnitOfWork : IDisposable
 
     /// <summary>Initializes an attempt.</summary>
     /// <param name="store">The store.</param>
-    /// <param name="keys">The keys of the marks.</param>
+    /// <param name="keys">The keys of the marks, which record the writes that were already applied.</param>
     /// <param name="lifetime">The time for which marks outlive the last write; null to keep them until they are released.</param>
     public UnitOfWork(IMarkStore store, MarkKeys keys, TimeSpan? lifetime)
     {
@@ -30,7 +33,7 @@ internal class UnitOfWork : IDisposable
 
     public AttemptWrites Writes { get; } = new();
 
-    /// <summary>Gets the advice for a write that is not declared.</summary>
+    /// <summary>Gets the error text for a write that is neither named, final nor repeatable.</summary>
     public virtual string Remedy
         => "A job can run again, so each write must say whether it repeats. "
         + "Use context.OnceAsync(name, ...) for a write that happens once for each occurrence, "
@@ -39,7 +42,9 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets a value indicating whether a write may declare itself repeatable.</summary>
     public bool AllowsRepeatableWrites { get; init; } = true;
 
-    /// <summary>Gets or sets the advice for a write outside the home partition, which then throws; null to allow such writes.</summary>
+    /// <summary>
+    /// Gets or sets the error text for a write outside <see cref="MarkKeys.Home"/>; null to allow such writes.
+    /// </summary>
     public string? OtherPartitionRemedy { get; set; }
 
     /// <summary>Gets the lease that each write in the lease's own partition checks; null if there is none.</summary>
@@ -57,7 +62,10 @@ internal class UnitOfWork : IDisposable
     /// <summary>Gets or sets a value indicating whether this attempt has found marks, or has tried to write one.</summary>
     public bool MayHaveMarks { get; set; }
 
-    /// <summary>Gets a value indicating whether the home hash is known to be closed, and to be the only one.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the work is known to be finished, with all its marks in
+    /// <see cref="MarkKeys.Home"/>.
+    /// </summary>
     protected bool IsClosedAtHome { get; private set; }
 
     /// <summary>Gets the field that marks the final commit.</summary>
@@ -66,7 +74,10 @@ internal class UnitOfWork : IDisposable
     /// <summary>Leaves the current attempt for the rest of the calling method, whose writes are the library's own.</summary>
     public static void Suppress() => s_current.Value = null;
 
-    /// <summary>Returns the attempt whose rules apply to a transaction. Repeatable writes are free once the attempt has ended.</summary>
+    /// <summary>
+    /// Returns the attempt whose rules apply to a transaction. No rules apply to a repeatable write after the attempt
+    /// has ended.
+    /// </summary>
     public static UnitOfWork? Of(TransactionOptions options)
     {
         return options.IsRepeatable && Current is { Writes.HasEnded: true } ? null : Current;
@@ -100,7 +111,7 @@ internal class UnitOfWork : IDisposable
         return Writes.RunFinalAsync(() => FinishAsync(function, options, cancellationToken));
     }
 
-    /// <summary>Runs a final commit in another system, which keeps its own mark.</summary>
+    /// <summary>Runs a final commit in another system, which detects duplicates itself.</summary>
     /// <inheritdoc cref="CommitAsync"/>
     public Task<bool> CommitElsewhereAsync(Func<Task<bool>> commit) => Writes.RunFinalAsync(async () =>
     {
@@ -260,7 +271,7 @@ internal class UnitOfWork : IDisposable
 
     /// <summary>The result of running a write in one partition.</summary>
     /// <param name="IsApplied">true if the changes were committed.</param>
-    /// <param name="IsClosed">true if the hash is closed, and lists no other partition.</param>
+    /// <param name="IsClosed">true if the work has finished, and has no marks in other partitions.</param>
     /// <param name="Chosen">The other partition that the function has used; null if there is none.</param>
     /// <param name="Recorded">The other partition to which the mark points; null if there is none.</param>
     private readonly record struct Outcome(bool IsApplied, bool IsClosed, string? Chosen, string? Recorded);

@@ -2,17 +2,24 @@ using System.Text;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The indexes that each writer of a type must keep in one partition. Immutable.</summary>
+/// <summary>
+/// Lists the indexes that every process must update when it writes a record of one type in one partition. Immutable.
+/// </summary>
 /// <remarks>
-/// At first, these are the indexes of the type's first writer; see <see cref="PartitionLayout.FirstIndexes"/>. Only a rewrite changes
-/// them, and stores them in a key that commits check. An index that is being built has a question mark and a random text after its label.
+/// The catalog starts with the indexes declared by the first process that wrote the type; see
+/// <see cref="PartitionLayout.FirstIndexes"/>. Only <see cref="IRedisStore.RewriteAsync"/> changes the catalog. It
+/// stores the result in a key that commits check. While an index is being built, its label is followed by a question
+/// mark and a random build id.
 /// </remarks>
 internal sealed class IndexCatalog(RecordType type, StoredValue stored)
 {
-    /// <summary>Gets the label of each index, with the mark of its build if that has not ended.</summary>
+    /// <summary>Gets the label of each index, followed by a build id while the index is being built.</summary>
     public string[] Entries { get; } = Parse(type, stored);
 
-    /// <summary>Returns the key. It is among the type's locks, so that one command can check it together with a record's lock.</summary>
+    /// <summary>
+    /// Returns the catalog's key. It has the same prefix as the type's locks, so that one command can check it together
+    /// with a record's lock.
+    /// </summary>
     public static string KeyOf(RecordType type, string tag) => $"lock:{type.Name}:{tag}:indexes";
 
     public bool IsBuilt(RecordIndex index) => Entries.Contains(index.Label);
@@ -36,7 +43,7 @@ internal sealed class IndexCatalog(RecordType type, StoredValue stored)
         }
     }
 
-    /// <summary>Returns the entries that make all writers keep exactly the indexes of this process.</summary>
+    /// <summary>Returns the entries that make all writers update exactly the indexes of this process.</summary>
     /// <exception cref="InvalidOperationException">This process neither declares nor removes an existing index.</exception>
     public string[] BeginBuild(string mark)
     {
@@ -59,7 +66,9 @@ internal sealed class IndexCatalog(RecordType type, StoredValue stored)
     }
 
     /// <summary>Returns the entries after a complete rewrite.</summary>
-    /// <remarks>If another mark has appeared, some writers were allowed to ignore that index in the meantime.</remarks>
+    /// <remarks>
+    /// An index whose build id has changed stays unfinished, because writers may have ignored it in the meantime.
+    /// </remarks>
     public string[] FinishBuild(string[] begun)
         => Array.ConvertAll(Entries, entry => begun.Contains(entry) ? LabelIn(entry) : entry);
 

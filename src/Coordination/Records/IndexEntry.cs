@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 /// <summary>The position of a record in an index.</summary>
 internal sealed record IndexEntry(double Score, string Id)
 {
-    /// <summary>Gets the order of Redis: by score, and then by the bytes of the id.</summary>
+    /// <summary>Gets a comparer that sorts as Redis does: by score, and then by the bytes of the id.</summary>
     public static Comparer<IndexEntry> Order { get; } = Comparer<IndexEntry>.Create(Compare);
 
     /// <exception cref="ArgumentException">The text does not come from <see cref="ToCursor"/>.</exception>

@@ -5,17 +5,24 @@ public sealed partial class RecordBuilder<T>
     /// <summary>Declares an index that lists the records that have a given value; see <see cref="IRedisStore.ListAsync"/>.</summary>
     /// <remarks>If records already exist, call <see cref="IRedisStore.RewriteAsync"/> to build the index.</remarks>
     /// <typeparam name="TValue">A string, an integer, a <see cref="bool"/>, an enum, a <see cref="Guid"/> or a date.</typeparam>
-    /// <param name="name">The name, of ASCII letters, digits and hyphens. Choose a new name if you change one of the functions.</param>
-    /// <param name="value">Returns the value of a record, or null to leave it out. Values are compared exactly, including case.</param>
+    /// <param name="name">
+    /// The name, of ASCII letters, digits and hyphens. Choose a new name if you change how values or sort keys are
+    /// computed.
+    /// </param>
+    /// <param name="value">
+    /// Returns the value to index, or null to leave the record out of the index. Values are compared exactly, including
+    /// case.
+    /// </param>
     /// <param name="orderBy">
-    /// Returns a number or a time, or null to leave the record out. The index keeps 15 digits, and times in milliseconds. It refuses
-    /// integers from 2^53, such as ticks. Without this function, records are ordered by id.
+    /// Returns the sort key: a number or a time, or null to leave the record out. Numbers are precise to 15 digits, and
+    /// times to the millisecond. Integers of 2^53 or more, such as ticks, are refused. Without this function, records
+    /// are ordered by id.
     /// </param>
     /// <exception cref="ArgumentException">The name is invalid or already declared, or the type of the value is not supported.</exception>
     public RecordBuilder<T> Index<TValue>(string name, Func<T, TValue> value, Func<T, object?>? orderBy = null)
         => Add(ByValue(name, value), orderBy);
 
-    /// <summary>Declares an index that lists all records in one order.</summary>
+    /// <summary>Declares an index that lists all records of the type, sorted by one key.</summary>
     /// <inheritdoc cref="Index"/>
     public RecordBuilder<T> OrderedIndex(string name, Func<T, object?>? orderBy = null)
         => Add(new RecordIndex(name), orderBy);
@@ -42,9 +49,14 @@ public sealed partial class RecordBuilder<T>
         return this;
     }
 
-    /// <summary>Declares an event that can begin a record. The record then has a history, and changes only through its events.</summary>
+    /// <summary>
+    /// Declares an event that can create a record. The record then has a history, and changes only through its events.
+    /// </summary>
     /// <remarks>See <see cref="IRedisTransaction.AppendAsync"/>.</remarks>
-    /// <param name="create">Returns the first state. It must depend only on the event, because it runs again for each fold.</param>
+    /// <param name="create">
+    /// Returns the first state. It must depend only on the event, because it runs again whenever the history is
+    /// replayed.
+    /// </param>
     public RecordBuilder<T> StartsWith<TEvent>(Func<TEvent, T> create)
         where TEvent : class
     {
@@ -54,7 +66,10 @@ public sealed partial class RecordBuilder<T>
     }
 
     /// <summary>Declares how an event changes a record that exists. The type also needs <see cref="StartsWith"/>.</summary>
-    /// <param name="apply">Returns the next state. It must depend only on its arguments, because it runs again for each fold.</param>
+    /// <param name="apply">
+    /// Returns the next state. It must depend only on its arguments, because it runs again whenever the history is
+    /// replayed.
+    /// </param>
     public RecordBuilder<T> Fold<TEvent>(Func<T, TEvent, T> apply)
         where TEvent : class
     {

@@ -39,8 +39,8 @@ public sealed partial class RecordBuilder<T>
     /// <param name="version">The earlier version.</param>
     /// <param name="upcast">Converts the record. It must have no side effects. If it throws, the record is unreadable.</param>
     /// <param name="keepsIndexes">
-    /// true to confirm that the conversion changes no value or order in an existing index. A type with indexes must pass true.
-    /// If the conversion affects an index, give that index a new name.
+    /// true to confirm that the conversion changes no value or sort key in an existing index. A type with indexes must
+    /// pass true. If the conversion affects an index, give that index a new name.
     /// </param>
     /// <exception cref="ArgumentException">The version already has a conversion.</exception>
     public RecordBuilder<T> Upcast<TEarlier>(int version, Func<TEarlier, T> upcast, bool keepsIndexes = false)

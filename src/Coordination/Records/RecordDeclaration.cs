@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-/// <summary>The settings of a record type, as a <see cref="RecordBuilder{T}"/> collects them.</summary>
+/// <summary>The settings of a record type. A <see cref="RecordBuilder{T}"/> fills them in.</summary>
 internal sealed class RecordDeclaration
 {
     public string? Name { get; set; }
@@ -21,7 +21,9 @@ internal sealed class RecordDeclaration
     /// <summary>Gets the <see cref="RecordIndex.Label"/> of each index, separated by spaces.</summary>
     public string IndexLabels => string.Join(' ', Indexes.Values.Select(index => index.Label));
 
-    /// <summary>Gets a value indicating whether the library stores <see cref="Memberships"/> with each record.</summary>
+    /// <summary>
+    /// Gets a value indicating whether each record has index or history metadata; see <see cref="Memberships"/>.
+    /// </summary>
     public bool HasMemberships => Indexes.Count > 0 || Fold is not null;
 }
 

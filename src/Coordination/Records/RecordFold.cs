@@ -8,12 +8,15 @@ namespace AspireRedis.Coordination;
 /// <summary>An event in the history of a record.</summary>
 /// <param name="Version">The version that the event has produced, starting at 1.</param>
 /// <param name="Event">The event, after its upcast.</param>
-/// <param name="EventId">The id with which the event was published.</param>
+/// <param name="EventId">The id of the published event.</param>
 /// <param name="OccurredAt">The time at which the event was appended.</param>
 public sealed record HistoryEntry(long Version, object Event, string EventId, DateTimeOffset OccurredAt);
 
 /// <summary>Applies events to the records of one type, and reads their histories.</summary>
-/// <remarks>A history is a hash with a field for each version. Its value has the fields of the published entry, as a JSON object.</remarks>
+/// <remarks>
+/// A history is a Redis hash with one field for each event, named after its version. The field contains the event's
+/// stream entry as a JSON object.
+/// </remarks>
 internal sealed class RecordFold
 {
     private const int EventsPerRead = 100;
@@ -71,7 +74,10 @@ internal sealed class RecordFold
             $"The record already exists, and its type declares no Fold for {happened.GetType()}.");
     }
 
-    /// <summary>Returns the fold of the first <paramref name="count"/> events of a record; null if the count is 0.</summary>
+    /// <summary>
+    /// Replays the first <paramref name="count"/> events of a record, and returns the resulting state; null if the
+    /// count is 0.
+    /// </summary>
     /// <exception cref="InvalidDataException">An event is missing, or this code cannot read all of it.</exception>
     public async Task<object?> FoldAsync(
         RecordType type,
@@ -90,7 +96,10 @@ internal sealed class RecordFold
         return state;
     }
 
-    /// <summary>Reads the first events of a record. A strict read refuses an event that has unknown properties.</summary>
+    /// <summary>
+    /// Reads the first events of a record. If <paramref name="isStrict"/> is true, an event with unknown properties
+    /// counts as unreadable.
+    /// </summary>
     /// <exception cref="InvalidDataException">An event is missing or cannot be read.</exception>
     public async IAsyncEnumerable<HistoryEntry> ReadAsync(
         RecordType type,

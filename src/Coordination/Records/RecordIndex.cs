@@ -5,12 +5,13 @@ namespace AspireRedis.Coordination;
 
 /// <summary>The declaration of an index.</summary>
 /// <remarks>
-/// An index has a list for each value, such as <c>by-status/open</c>. A list is a sorted set of ids. The list of a unique value, such as
-/// <c>=email/ann</c>, is a key with one id.
+/// For each indexed value, Redis stores the ids of the matching records. This code calls that group of ids a "list".
+/// Normally, it is a sorted set, such as <c>by-status/open</c>. In a unique index, it is a string with one id, such as
+/// <c>=email/ann</c>.
 /// </remarks>
 internal sealed record RecordIndex(string Name)
 {
-    // From here on, two integers can have the same score.
+    // From this value upwards, two integers can have the same score.
     private const double FirstInexactInteger = 1L << 53;
 
     /// <summary>Gets the type of the values; null if the index has only one list.</summary>
@@ -66,7 +67,8 @@ internal sealed record RecordIndex(string Name)
             return list;
         }
 
-        // An enum is written as in the record, so that its lists survive the same changes to the code.
+        // Serialize an enum as in the record's JSON. A code change that keeps the records readable then also keeps the
+        // list names valid.
         var text = value as string ?? JsonSerializer.Serialize(value, json.GetTypeInfo(ValueType!)).Trim('"');
         return $"{list}/{Uri.EscapeDataString(text)}";
     }
@@ -115,7 +117,9 @@ internal sealed record RecordIndex(string Name)
 internal sealed record Placement(RecordIndex Index, string List, double Score);
 
 /// <summary>The data about indexes and history that is stored with a record, such as <c>by-status/open @1798000000000 #4</c>.</summary>
-/// <param name="Lists">The lists that contain the record. An entry of a list counts only if its record names the list here.</param>
+/// <param name="Lists">
+/// The lists that contain the record. Readers ignore an index entry if its list is missing here.
+/// </param>
 /// <param name="ExpiresAt">The Unix time in milliseconds at which a record with lists expires, by the writer's clock.</param>
 /// <param name="Version">The number of events in the history.</param>
 internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version)
@@ -127,7 +131,10 @@ internal sealed record Memberships(string[] Lists, long? ExpiresAt, long Version
         return new Memberships(lists, NumberAfter('@', words), NumberAfter('#', words) ?? 0);
     }
 
-    /// <summary>Returns the text that tells the sweep which entries an expired record has left; null if it never expires.</summary>
+    /// <summary>
+    /// Returns the record's lists and id, so that <see cref="IndexSweeper"/> can remove its index entries after it
+    /// expires; null if it never expires.
+    /// </summary>
     public string? SweepNoteOf(string id) => ExpiresAt is null ? null : $"{string.Join(' ', Lists)}\n{id}";
 
     public override string ToString()

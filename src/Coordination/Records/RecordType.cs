@@ -44,17 +44,21 @@ internal sealed class RecordType
 
     public Schema Schema { get; }
 
-    /// <summary>Gets the <see cref="StoredRecord.Shape"/> of records that contain only what this process knows.</summary>
+    /// <summary>Gets the <see cref="StoredRecord.Shape"/> of records that have no unknown properties.</summary>
     public string Shape { get; }
 
-    /// <summary>Gets the <see cref="IndexCatalog"/> of each partition that this process has last read, by hash tag.</summary>
+    /// <summary>Gets the cached <see cref="IndexCatalog"/> of each partition, by hash tag.</summary>
     public ConcurrentDictionary<string, StoredValue> Catalogs { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Returns the name of the lock in which callers wait for a record.</summary>
-    /// <remarks>It contains a hash of the id, because an id can be personal data, and a lock's fence outlives the record.</remarks>
+    /// <summary>Returns the name of a record's lock, which transactions acquire after a conflict.</summary>
+    /// <remarks>
+    /// The id is hashed, because it can be personal data, and the key with the lock's fencing token outlives the
+    /// record.
+    /// </remarks>
     public static string LockOf(string key)
     {
-        // The permissions of a job name its id. The suffix keeps an id such as 'a:queue' apart from another lock's queue.
+        // A job's id is not hashed, because ACL rules match it. Without the suffix, an id such as 'a:queue' would
+        // produce the key of another lock's queue.
         if (key.StartsWith("recurring-job-", StringComparison.Ordinal))
         {
             return $"lock:{key}:record";
@@ -96,7 +100,7 @@ internal sealed class RecordType
 
     public string IndexKeyOf(string list, string tag) => $"index:{Name}:{tag}:{list}";
 
-    /// <summary>Returns the key of the notes for <see cref="IndexSweeper"/>, which are ordered by the expiry of their records.</summary>
+    /// <summary>Returns the key of the sorted set in which <see cref="IndexSweeper"/> finds expired records.</summary>
     public string SweepKeyOf(string tag) => IndexKeyOf("@expiring", tag);
 
     /// <exception cref="ArgumentException">The type declares no such index.</exception>
@@ -134,7 +138,7 @@ internal sealed class RecordType
         return KeyOf(id) == key ? id : null;
     }
 
-    /// <summary>Returns whether this version of the type has written a record.</summary>
+    /// <summary>Returns whether a record was written with the current definition of the type.</summary>
     public bool IsCurrent(StoredRecord stored) => stored.Shape == Shape || stored.Shape == _shapeWithUnknown;
 
     /// <summary>Returns the value of a record; null if the key does not exist.</summary>
@@ -183,7 +187,7 @@ internal sealed class RecordType
         }
         catch (Exception e) when (e is JsonException or ArgumentException)
         {
-            // The record is unreadable. If it has a history, folding it again repairs it.
+            // The record is unreadable. If it has a history, a rewrite rebuilds it from its events.
             return false;
         }
     }
@@ -261,7 +265,7 @@ internal sealed class RecordType
             throw new JsonException($"{change} Add a Version and an Upcast.");
         }
 
-        // A default is not the fold of the events.
+        // A missing property must not get its default, because replaying the events could give it another value.
         if (Options.Fold is not null && JsonComparison.FindLoss(known, json) is not null)
         {
             throw new JsonException(

@@ -3,10 +3,13 @@ using System.Text;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The value of a record's key: a line with the shape, the version and the memberships, and then the JSON.</summary>
-/// <param name="Shape">A hash of the writer's type. A reader with the same hash knows all properties of the record.</param>
-/// <param name="Version">The version of the writer's type.</param>
-/// <param name="Memberships">What the library keeps beside the record, without a line feed; empty for nothing.</param>
+/// <summary>A record as Redis stores it: a header line with the first three parameters, and then the JSON.</summary>
+/// <param name="Shape">
+/// A checksum of the type's version, properties and indexes in the code that wrote the record. Code that computes the
+/// same checksum can read all properties of the record.
+/// </param>
+/// <param name="Version">The version of the type in the code that wrote the record.</param>
+/// <param name="Memberships">The record's index and history metadata, on one line; empty if it has none.</param>
 /// <param name="Json">The record.</param>
 internal sealed record StoredRecord(string Shape, int Version, string Memberships, ReadOnlyMemory<byte> Json)
 {
@@ -45,8 +48,10 @@ internal sealed record StoredRecord(string Shape, int Version, string Membership
 /// <param name="Type">The type of the record.</param>
 /// <param name="Id">The id of the record.</param>
 /// <param name="Json">The new value; null to delete the record.</param>
-/// <param name="TimeToLive">The time to live; null to keep it, or infinite to remove it.</param>
-/// <param name="IsReplacement">true to keep nothing of the earlier JSON, for example because the transaction has deleted it.</param>
+/// <param name="TimeToLive">The new time to live; null to keep the current one, or infinite for no expiry.</param>
+/// <param name="IsReplacement">
+/// true to discard the stored record's unknown properties, for example because the transaction deleted it first.
+/// </param>
 internal sealed record RecordWrite(
     RecordType Type,
     string Id,

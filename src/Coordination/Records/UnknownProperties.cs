@@ -3,10 +3,10 @@ using System.Text.Json.Nodes;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Keeps the properties of a record that another version of its type has written.</summary>
+/// <summary>Preserves stored properties that this process's version of a record type does not declare.</summary>
 /// <remarks>
-/// Only the record itself has an id. A nested object may have been replaced or moved, so its unknown properties are never combined
-/// with new values.
+/// A nested object has no id, so the library cannot detect whether it was replaced or moved. Therefore, its unknown
+/// properties are never combined with new values.
 /// </remarks>
 internal static class UnknownProperties
 {

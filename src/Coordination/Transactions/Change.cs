@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>Something that a commit does.</summary>
+/// <summary>One operation of a commit, such as writing a key or publishing an event.</summary>
 /// <remarks>
 /// Handle a new kind in <c>RedisStorage.Add</c> and <c>MemoryStorage.Apply</c>. <c>commit.lua</c> passes any Redis command on; if the
 /// command needs a certain type of key, add it to <c>types</c> there. All writes take effect before the other changes. Only a
@@ -18,7 +18,10 @@ internal abstract record Change(string Key)
         public bool KeepsTimeToLive { get; init; }
     }
 
-    /// <summary>Appends an event to a stream. A message must wake the readers of partitions and of fairness keys.</summary>
+    /// <summary>
+    /// Appends an event to a stream. If the stream has partitions or fairness keys, a pub/sub message must also wake
+    /// its readers.
+    /// </summary>
     public sealed record Append(string Key, RedisValue[] Fields, bool WakesReaders) : Change(Key);
 
     /// <summary>Starts or replaces a timer of a stream. It is due after <paramref name="Delay"/> if there is one.</summary>

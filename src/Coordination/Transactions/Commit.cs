@@ -9,7 +9,9 @@ internal sealed class Commit
     /// <summary>Gets the durability; null for the default.</summary>
     public Durability? Durability { get; init; }
 
-    /// <summary>Gets a value indicating whether a full Redis accepts the changes, because they lead to free memory.</summary>
+    /// <summary>
+    /// Gets a value indicating whether a full Redis accepts the changes, because their work frees memory.
+    /// </summary>
     public bool MayExceedMemory { get; init; }
 
     /// <summary>Gets a value indicating whether this is the first run of the function.</summary>
@@ -40,7 +42,10 @@ internal sealed class Commit
     /// <summary>Gets the names of the locks that must have no holder and no waiter.</summary>
     public List<string> FreeLocks { get; } = [];
 
-    /// <summary>Gets, for some of the <see cref="FreeLocks"/>, a key that must not exist. Its check needs no command of its own.</summary>
+    /// <summary>
+    /// Gets, for some of the <see cref="FreeLocks"/>, a key that must not exist. One command checks both the lock and
+    /// this key.
+    /// </summary>
     public Dictionary<string, string> AbsentWithLock { get; } = new(StringComparer.Ordinal);
 
     public bool HasChanges => Writes.Count + Changes.Count > 0;

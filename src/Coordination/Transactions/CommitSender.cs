@@ -4,8 +4,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Sends the finished commits of a partition in one call of <c>commit.lua</c>. While one call is under way, the next one forms. Safe for
-/// concurrent use.
+/// Sends the finished commits of a partition in one call of <c>commit.lua</c>. While one call is under way, new commits
+/// are collected for the next. Safe for concurrent use.
 /// </summary>
 internal sealed class CommitSender
 {

@@ -70,7 +70,9 @@ public interface IRedisStore
         CancellationToken cancellationToken = default)
         => TransactAsync(transaction, options, cancellationToken);
 
-    /// <summary>Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would take for an action.</summary>
+    /// <summary>
+    /// Makes the compiler refuse a function that returns a <see cref="ValueTask"/>, which it would treat as an action.
+    /// </summary>
     [Obsolete(TransactionFunction.NotAwaited, error: true), OverloadResolutionPriority(2)]
     Task WriteAsync<TValue>(
         Func<IRedisTransaction, TValue> transaction,
@@ -93,10 +95,11 @@ public interface IRedisStore
 
     /// <summary>Stores all records of a type in its current form, so that you can then remove its upcasts and defaults.</summary>
     /// <remarks>
-    /// The call also builds new indexes, removes those named in <c>RemoveIndex</c>, and folds each history again.
-    /// Each record has a transaction of its own, and keeps its time to live. Records that are up to date are only read, so a second
-    /// call continues the work of an interrupted one. The Redis user needs <see cref="RedisAccessRules.ListsKeys"/>.
-    /// <see cref="RedisCoordinationBuilder.AddRewrite"/> runs this method in the background.
+    /// The call also builds new indexes, removes those named in <c>RemoveIndex</c>, and rebuilds each record that has a
+    /// history from its events. Each record has a transaction of its own, and keeps its time to live. Records that are
+    /// up to date are only read, so a second call continues the work of an interrupted one. The Redis user needs
+    /// <see cref="RedisAccessRules.ListsKeys"/>. <see cref="RedisCoordinationBuilder.AddRewrite"/> runs this method in
+    /// the background.
     /// </remarks>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>
     /// <exception cref="DuplicateValueException">Two records have the same value in a new unique index.</exception>
@@ -112,8 +115,13 @@ public interface IRedisStore
     /// <exception cref="RedisUnavailableException">No primary was available in time.</exception>
     ValueTask<Durability> GetDefaultDurabilityAsync(CancellationToken cancellationToken = default);
 
-    /// <summary>Returns a page of the records in an index, from all partitions. They are in the index's order, and then by id.</summary>
-    /// <remarks>A page is not a snapshot. It names unreadable records in <see cref="Page{T}.UnreadableIds"/>.</remarks>
+    /// <summary>
+    /// Returns a page of the records in an index, from all partitions. They are sorted by the index's sort key, and
+    /// then by id.
+    /// </summary>
+    /// <remarks>
+    /// A page is not a snapshot. The ids of unreadable records are in <see cref="Page{T}.UnreadableIds"/>.
+    /// </remarks>
     /// <param name="index">The name of the index; see <see cref="RecordBuilder{T}.Index"/>.</param>
     /// <param name="value">The value that the records must have; null for an <see cref="RecordBuilder{T}.OrderedIndex"/>.</param>
     /// <param name="cursor"><see cref="Page{T}.Next"/> of the previous page; null for the first page.</param>
@@ -133,7 +141,10 @@ public interface IRedisStore
         CancellationToken cancellationToken = default)
         where T : class;
 
-    /// <summary>Returns the id and the record that have a unique value; null if none. This is a transaction of its own.</summary>
+    /// <summary>
+    /// Finds a record by its value in a unique index, in a transaction of its own. Returns the id and the record; null
+    /// if there is none.
+    /// </summary>
     /// <inheritdoc cref="IRedisTransaction.FindAsync"/>
     Task<KeyValuePair<string, T>?> FindAsync<T>(
         string index,
@@ -152,7 +163,7 @@ public interface IRedisStore
     IAsyncEnumerable<HistoryEntry> ReadHistoryAsync<T>(string id, CancellationToken cancellationToken = default)
         where T : class;
 
-    /// <summary>Returns the fold of a record's first events; null if the record never had this version.</summary>
+    /// <summary>Returns a record as it was at a given version; null if it never had this version.</summary>
     /// <param name="id">The id of the record.</param>
     /// <param name="version">The number of events.</param>
     /// <param name="cancellationToken">The token to monitor for cancellation requests.</param>

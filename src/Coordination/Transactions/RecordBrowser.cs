@@ -4,7 +4,10 @@ using StackExchange.Redis;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>A record as an operator sees it. Each property is a field, so that the page can hide it like that of an event.</summary>
+/// <summary>
+/// A record as an operator sees it. It has the form of an event, so that the operator page can hide its properties in
+/// the same way.
+/// </summary>
 internal sealed record FoundRecord(Partitions? Partitions, StoredEvent Record, IReadOnlyList<StoredEvent> History);
 
 /// <summary>Reads records for operators. It needs only the name of a type, because the class may belong to another service.</summary>

@@ -9,7 +9,10 @@ namespace AspireRedis.Coordination;
 /// <param name="UnreadableIds">The ids of up to 1,000 unreadable records. Until you repair or delete them, no new index is built.</param>
 public sealed record RewriteResult(long Rewritten, IReadOnlyList<string> UnreadableIds);
 
-/// <summary>One call of <see cref="IRedisStore.RewriteAsync"/>. The shapes of the records show its progress, so it stores none.</summary>
+/// <summary>
+/// One call of <see cref="IRedisStore.RewriteAsync"/>. It stores no progress, because <see cref="StoredRecord.Shape"/>
+/// shows which records are already rewritten.
+/// </summary>
 internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
     where T : class
 {
@@ -53,7 +56,7 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
             $"Other code keeps writing '{_type.Name}' in another form. Upgrade all instances first.");
     }
 
-    /// <summary>Changes the catalog of each partition, and returns their new entries.</summary>
+    /// <summary>Changes the <see cref="IndexCatalog"/> of each partition, and returns the new entries.</summary>
     private Task<string[][]> ChangeCatalogsAsync(
         Func<IndexCatalog, int, string[]> change,
         CancellationToken cancellationToken)
@@ -107,7 +110,8 @@ internal sealed class RecordRewriter<T>(RedisStore store, ILogger logger)
         {
             if (_type.Options.Fold is not null)
             {
-                // The shape does not reveal a changed function.
+                // Always replay the history, because the stored record does not show whether a Fold function has
+                // changed.
                 return await store
                     .TransactAsync(tx => ((Transaction)tx).FoldAgainAsync(_type, id), null, cancellationToken)
                     .ConfigureAwait(false);

@@ -135,7 +135,10 @@ internal sealed class RedisStorage(RedisDeployment deployment, DurableWriter wri
 
     private static long ToMilliseconds(TimeSpan time) => (long)Math.Ceiling(time.TotalMilliseconds);
 
-    /// <summary>Makes consumers read fewer entries at a time for a week, because Redis cannot limit a read by its size.</summary>
+    /// <summary>
+    /// Makes consumers read fewer entries at a time for a week, because Redis cannot limit the bytes that a stream read
+    /// returns.
+    /// </summary>
     private static void ReportSize(CommitCall call, string stream, RedisValue[] fields)
     {
         var bytes = fields.Sum(field => field.Length());

@@ -1,6 +1,6 @@
 namespace AspireRedis.Coordination;
 
-// Keeps the records that are the fold of their events.
+// Updates event-sourced records and their histories.
 internal sealed partial class Transaction
 {
     private bool _isFoldingAgain;
@@ -54,7 +54,7 @@ internal sealed partial class Transaction
         }
     }
 
-    /// <summary>Replaces a record with the fold of its history. Returns false if that changes nothing.</summary>
+    /// <summary>Rebuilds a record by replaying its history. Returns false if that changes nothing.</summary>
     public async Task<bool> FoldAgainAsync(RecordType type, string id)
     {
         var key = type.KeyOf(id);

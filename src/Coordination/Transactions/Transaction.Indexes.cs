@@ -2,7 +2,7 @@ using System.Text;
 
 namespace AspireRedis.Coordination;
 
-// Keeps the indexes of the records that a transaction writes.
+// Updates the indexes of the records that a transaction writes.
 internal sealed partial class Transaction
 {
     // The unique values that records take. They are checked last, so that two records can swap their values.
@@ -35,13 +35,16 @@ internal sealed partial class Transaction
         return KeyValuePair.Create(id, record!);
     }
 
-    /// <summary>Reads the catalog. A first run uses the copy of this process, because the commit checks it.</summary>
+    /// <summary>
+    /// Reads the <see cref="IndexCatalog"/>. A first run uses the cached copy, which is safe because the commit checks
+    /// its version.
+    /// </summary>
     public async ValueTask<IndexCatalog> ReadCatalogAsync(RecordType type, string tag)
     {
         var key = IndexCatalog.KeyOf(type, tag);
         if (commit.IsFirstRun && type.Catalogs.TryGetValue(tag, out var stored))
         {
-            // The copy may be outdated, so even a commit with no other read needs its check.
+            // The copy may be outdated, so the commit must check it even if nothing else was read.
             commit.MayHaveUncommittedReads = true;
         }
         else
@@ -59,7 +62,10 @@ internal sealed partial class Transaction
         return new IndexCatalog(type, stored);
     }
 
-    /// <summary>Removes the entries that a note names, unless a record with the same id needs them.</summary>
+    /// <summary>
+    /// Removes the index entries of an expired record, unless a new record with the same id needs them. The note comes
+    /// from <see cref="Memberships.SweepNoteOf"/>.
+    /// </summary>
     public async Task SweepAsync(RecordType type, string note, DateTimeOffset now)
     {
         var parts = note.Split('\n', 2);
@@ -110,12 +116,12 @@ internal sealed partial class Transaction
             return null;
         }
 
-        // The holder may have expired, and another record may have its id by now.
+        // The record with this value may have expired, and another record may have its id by now.
         var holder = await ReadEarlierAsync(type.KeyOf(id)).ConfigureAwait(false);
         return Memberships.Of(holder).Lists.Contains(list) ? id : null;
     }
 
-    /// <summary>Throws unless this process knows all indexes of a record that it writes.</summary>
+    /// <summary>Throws unless this process declares all indexes of a record that it writes.</summary>
     private async ValueTask CheckCatalogAsync(RecordWrite write)
     {
         var type = write.Type;
@@ -136,7 +142,8 @@ internal sealed partial class Transaction
     {
         var type = write.Type;
 
-        // A record with this shape needs no check: the rewrite that builds another index has yet to visit it.
+        // If the record was stored with this process's type definition, no rewrite has added it to a new index yet. A
+        // later rewrite will, so the catalog needs no check.
         var hasOwnShape = earlier is not null && type.IsCurrent(earlier);
         if (!hasOwnShape)
         {
@@ -173,7 +180,7 @@ internal sealed partial class Transaction
         return after.ToString();
     }
 
-    /// <summary>Moves a record from its earlier lists to its new ones, and returns these.</summary>
+    /// <summary>Moves a record from its earlier lists to its new ones, and returns the new ones.</summary>
     private async ValueTask<string[]> UpdateListsAsync(
         string key,
         RecordWrite write,
@@ -210,7 +217,10 @@ internal sealed partial class Transaction
         return lists;
     }
 
-    /// <summary>Throws if a record takes a new value in a unique index that is not built, and so cannot show that it is free.</summary>
+    /// <summary>
+    /// Throws if a record takes a new value in a unique index that is not built yet. Such an index could miss a
+    /// duplicate.
+    /// </summary>
     private async ValueTask CheckClaimAsync(string key, RecordWrite write, StoredRecord? earlier, Placement place)
     {
         var type = write.Type;
@@ -249,7 +259,9 @@ internal sealed partial class Transaction
         return store.Clock.GetUtcNow().ToUnixTimeMilliseconds() + (long)Math.Ceiling(time.TotalMilliseconds);
     }
 
-    /// <summary>Gives the unique values to their records. Call it after all records have their final memberships.</summary>
+    /// <summary>
+    /// Writes the new entries of unique indexes. Call it after all records have their final <see cref="Memberships"/>.
+    /// </summary>
     private async ValueTask ClaimUniqueValuesAsync()
     {
         if (_claims is null)

@@ -203,7 +203,10 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
         }
     }
 
-    /// <summary>Fails unless a lease is the latest one that has committed in this partition. For leases that Redis cannot check.</summary>
+    /// <summary>
+    /// Throws if a lease is lost, or if a later holder has committed in this partition. Used for leases that the commit
+    /// script cannot check.
+    /// </summary>
     /// <exception cref="LeaseLostException">The lease is lost.</exception>
     public async Task FenceAsync(ILease lease)
     {
@@ -239,7 +242,8 @@ internal sealed partial class Transaction(RedisStore store, Commit commit, ReadC
             ThrowIfMoved(key, write, writes);
             if (commit.IsFirstRun && !write.Type.Options.HasMemberships && cache.Find(key) is null)
             {
-                // A record of our own shape has nothing to keep. Any other shape is a conflict, and the next run reads the record.
+                // Skip the read: a record with the same StoredRecord.Shape has no unknown properties to keep. Any other
+                // shape causes a conflict, and the next run reads the record.
                 commit.Shapes[key] = write.Type.Shape;
                 continue;
             }

@@ -8,8 +8,9 @@ namespace AspireRedis.Coordination;
 /// <summary>One call of <c>TransactAsync</c>: it runs the function, commits, and queues for a lock only after a conflict.</summary>
 /// <remarks>
 /// The first run takes no locks (Kung and Robinson, "On optimistic methods for concurrency control"). After a conflict, the call acquires
-/// its named locks, or else the fair locks of the records that conflicted. After another, it also acquires those of all its records. No
-/// other caller can then overtake it. If the first conflict was on a record that the call only reads, the second run takes no locks either.
+/// its named locks, or else the fair locks of the records that conflicted. After a second conflict, it also acquires
+/// the locks of all its records. No other caller can then overtake it. If the first conflict was on a record that the
+/// call only reads, the second run takes no locks either.
 /// </remarks>
 internal sealed class TransactionCall<T>(
     RedisStore store,
@@ -30,7 +31,7 @@ internal sealed class TransactionCall<T>(
     private string? _awaitedLock;
     private T _result = default!;
 
-    /// <summary>Gets the names of the caller's locks, in order.</summary>
+    /// <summary>Gets the names of the caller's locks, sorted.</summary>
     public string[] NamedLocks { get; } = options.Locks.Count == 0
         ? []
         : [.. options.Locks.Distinct().Order(StringComparer.Ordinal)];
@@ -38,7 +39,10 @@ internal sealed class TransactionCall<T>(
     /// <summary>Gets the attempt of the handler, job or request that has made the call; null if there is none.</summary>
     public UnitOfWork? Work { get; init; }
 
-    /// <summary>Gets a value indicating whether the call is a named write or a final commit, or changes only their marks.</summary>
+    /// <summary>
+    /// Gets a value indicating whether the call is a named write or a final commit, or changes only
+    /// <see cref="Marks"/>.
+    /// </summary>
     public bool UsesMarks { get; init; }
 
     /// <summary>Gets the number of times that the function has started.</summary>
@@ -282,7 +286,7 @@ internal sealed class TransactionCall<T>(
     {
         RequireFreeLocks(commit);
 
-        // Redis does not know the waiters behind the first one of this process.
+        // Only the first waiter of this process queues in Redis, so check the local queue too.
         IReadOnlyList<string> conflicts = commit.FreeLocks.FindAll(store.Queue.HasLine);
         if (conflicts.Count == 0)
         {
@@ -376,7 +380,9 @@ internal sealed class TransactionCall<T>(
     }
 
     /// <summary>Runs the function, and returns its exception if it throws one.</summary>
-    /// <remarks>The exception may come from inconsistent reads, so it counts only if the commit confirms them.</remarks>
+    /// <remarks>
+    /// The exception may come from inconsistent reads, so it is thrown only if the commit finds the values unchanged.
+    /// </remarks>
     private async Task<ExceptionDispatchInfo?> RunFunctionAsync(Transaction transaction)
     {
         transaction.Begin();

@@ -2,8 +2,11 @@ using AspireRedis.Coordination.Diagnostics;
 
 namespace AspireRedis.Coordination;
 
-/// <summary>The calls of one process that have had a conflict, in one line for each lock. Safe for concurrent use.</summary>
-/// <remarks>One call of a line has the turn. Only that call waits for the lock in Redis, or runs its function.</remarks>
+/// <summary>
+/// Queues the transactions of one process after a conflict. Each lock has its own queue, a <see cref="Line"/>. Safe for
+/// concurrent use.
+/// </summary>
+/// <remarks>In each line, only one call at a time waits for the lock in Redis, or runs its function.</remarks>
 internal sealed class TransactionQueue(IStorage storage)
 {
     private const int MaxPrefetchedCalls = 128;
