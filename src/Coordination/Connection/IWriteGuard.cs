@@ -29,8 +29,8 @@ internal interface IWriteGuard
     string Region { get; }
 
     /// <summary>
-    /// Gets the tag that marks lease owners whose writes all have a fencing token. The tag identifies the region. When
-    /// another region becomes active, it takes over the leases of these owners immediately.
+    /// Gets the tag that is added to a lease owner's id if all its writes have a fencing token. The tag identifies the
+    /// region. When another region becomes active, it takes over the leases of these owners immediately.
     /// </summary>
     string OwnerTag { get; }
 

@@ -239,8 +239,9 @@ public sealed class RedisDeployment : IAsyncDisposable
     public IDatabase DatabaseOf(RedisKey key) => PrimaryOf(key).Database;
 
     /// <summary>
-    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The deployment detects a Redis Cluster, and
-    /// follows every failover to the new primary. In a host, use <c>AddRedisCoordination</c> instead.
+    /// Connects with the settings of <see cref="RedisConnectionDefaults"/>. The returned object detects whether the
+    /// servers form a Redis Cluster, and reconnects to the new primary after a failover. In a host, use
+    /// <c>AddRedisCoordination</c> instead.
     /// </summary>
     /// <param name="options">
     /// The servers, or the Sentinels with a service name, and the credentials. The method does not modify the options.
@@ -521,7 +522,7 @@ public sealed class RedisDeployment : IAsyncDisposable
             connecting.Exception?.InnerException);
     }
 
-    /// <summary>Follows failovers behind the address, unless the server turns out to be a cluster.</summary>
+    /// <summary>Starts to watch a single address for failovers, unless the server turns out to be a cluster.</summary>
     private async Task WatchAddressAsync(AddressFollower address, ConfigurationOptions options)
     {
         await _primary!.Starting.ConfigureAwait(false);

@@ -54,7 +54,8 @@ internal sealed class RedisPrimary(
     public TimeProvider Clock { get; init; } = TimeProvider.System;
 
     /// <summary>
-    /// Gets the object that follows a failover behind one address; null with Sentinels and in a cluster.
+    /// Gets the object that detects failovers if the deployment has a single address; null with Sentinels and in a
+    /// cluster.
     /// </summary>
     public AddressFollower? Address { get; init; }
 

@@ -7,7 +7,7 @@ namespace AspireRedis.Coordination;
 
 /// <summary>
 /// Sends the durable writes of one shard in groups, in the order of arrival. While one group waits for the replicas,
-/// the next one forms.
+/// new writes are collected for the next.
 /// </summary>
 internal sealed class CommitQueue : IAsyncDisposable
 {

@@ -109,7 +109,7 @@ internal sealed class CommitRound(
 
         if (acknowledgement.IsEnough && (_inherits || connection.AckPolicy.HasExcludedReplicas))
         {
-            // The reply to ROLE covers the writes only if none was sent again after it.
+            // The offsets in the reply to ROLE include the writes only if no write was resent after ROLE.
             PrimaryRole? afterWrites = null;
             if (role is not null && !resent)
             {
@@ -270,8 +270,8 @@ internal sealed class CommitRound(
     }
 
     /// <summary>
-    /// After a planned switchover of a shard, returns the new primary if it is certain to have all writes from this
-    /// one. Otherwise, returns null.
+    /// After a planned switchover of a shard, returns the new primary if it has verifiably received all writes from the
+    /// old primary. Otherwise, returns null.
     /// </summary>
     /// <remarks>
     /// During a switchover, a primary does not request acknowledgements from its replicas. Its <c>WAIT</c> ends when it

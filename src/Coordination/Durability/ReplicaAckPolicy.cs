@@ -9,8 +9,8 @@ namespace AspireRedis.Coordination;
 /// docs/decisions.md explains the reason. Safe for concurrent use.
 /// </summary>
 /// <param name="follower">
-/// The source that knows the replicas: the Sentinels or the cluster nodes; null behind one address, where each
-/// connected replica could be promoted.
+/// The source of the replica list: the Sentinels or the cluster nodes. Null if the deployment has neither, as with a
+/// managed service. The policy then assumes that any connected replica could be promoted.
 /// </param>
 /// <param name="node">The address of the primary.</param>
 internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, TimeProvider clock)
@@ -152,8 +152,8 @@ internal sealed class ReplicaAckPolicy(IPrimarySource? follower, EndPoint node, 
     }
 
     /// <summary>
-    /// Discards the last reply to <c>ROLE</c>, for example if too few replicas acknowledged a write. The stored
-    /// replicas still count.
+    /// Discards the last reply to <c>ROLE</c>, for example if too few replicas acknowledged a write. The replicas from
+    /// earlier replies are still included in the count.
     /// </summary>
     public void Invalidate()
     {

@@ -13,7 +13,7 @@ internal sealed class CollectionCheck(JsonTypeInfo declared)
     private readonly ConcurrentDictionary<Type, PropertyInfo?> _accepted = new();
     private object? _restored;
 
-    /// <exception cref="InvalidOperationException">The collection would not come back as it is.</exception>
+    /// <exception cref="InvalidOperationException">The collection would differ after a JSON round trip.</exception>
     public void Check(object collection)
     {
         var type = collection.GetType();

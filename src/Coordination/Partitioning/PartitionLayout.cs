@@ -40,7 +40,7 @@ internal sealed class PartitionLayout(
     public string Text => type is null ? _text : $"{_text}\t{type}\t{indexes}".TrimEnd('\t');
 
     /// <summary>
-    /// Gets the indexes that the type's first writer has declared. Call <see cref="EnsureAsync"/> first.
+    /// Gets the indexes declared by the first process that wrote the type. Call <see cref="EnsureAsync"/> first.
     /// </summary>
     public string FirstIndexes => _storedIndexes ?? indexes;
 

@@ -3,8 +3,8 @@ using StackExchange.Redis;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The messages and gaps that are waiting for the handler, in order. When the buffer is full, it drops new messages and
-/// counts them in a gap. Safe for concurrent use by several writers and one reader.
+/// The messages and gaps (notices of lost messages) that are waiting for the handler, in order. When the buffer is
+/// full, it drops new messages and counts them in a gap. Safe for concurrent use by several writers and one reader.
 /// </summary>
 #pragma warning disable CA1001 // A semaphore without a wait handle has nothing to dispose.
 internal sealed class ChannelBuffer(int capacity)

@@ -250,8 +250,8 @@ internal sealed class ClusterFollower : IAsyncDisposable
     {
         if (view.Nodes is [{ Slots.Count: 0 }])
         {
-            // The node has left the cluster, or has not joined it yet. Its own reports must not keep it from being
-            // forgotten.
+            // The node has left the cluster, or has not joined it yet. Its own reports must not keep it in the list of
+            // known nodes.
             return;
         }
 

@@ -62,8 +62,9 @@ internal sealed class ClusterReplicas(TimeProvider clock)
                 .Select(replica => replica.Name)
                 .ToHashSet(StringComparer.Ordinal);
 
-            // A name that no node has ever reported belongs to a replica that the primary sees at another address, for
-            // example behind a proxy. Always count such a replica, because no report would show that it is down.
+            // The primary may see a replica at an address that CLUSTER NODES never lists, for example behind a proxy.
+            // The cluster's reports then cannot show whether that replica is down, so always assume that it could be
+            // promoted.
             var count = followers.Keys.Count(name => listed.Contains(name) || !_everListed.Contains(name));
             return new PromotableCount(count, listed.IsSubsetOf(followers.Keys), FirstExpiryOf(fresh), 0, _version);
         }

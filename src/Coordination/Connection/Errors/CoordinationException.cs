@@ -6,7 +6,7 @@ namespace AspireRedis.Coordination;
 public enum WriteOutcome
 {
     /// <summary>
-    /// The write was applied either completely or not at all. A retry is safe only if the write can happen twice.
+    /// The write was applied either completely or not at all. Retry only if applying the write twice is harmless.
     /// </summary>
     Unknown = 0,
 
@@ -14,7 +14,7 @@ public enum WriteOutcome
     NotApplied,
 
     /// <summary>
-    /// The primary has applied the write, but a failover can lose it. A retry is safe only if it can happen twice.
+    /// The primary has applied the write, but a failover can lose it. Retry only if applying it twice is harmless.
     /// </summary>
     NotDurable,
 }

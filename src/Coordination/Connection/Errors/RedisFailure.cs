@@ -71,8 +71,8 @@ public static class RedisFailure
         RedisCommandException
             when exception.Message.StartsWith("Command cannot be issued to a replica", StringComparison.Ordinal)
             => RedisFailureKind.NotApplied,
-        // If two threads notice that a connection was lost, the client may cancel its commands or fail them with the
-        // socket error.
+        // StackExchange.Redis has a race when two threads detect the same lost connection. Pending commands may then be
+        // cancelled, or fail with the raw socket error.
         OperationCanceledException { CancellationToken.CanBeCanceled: false } or IOException or SocketException
             => RedisFailureKind.Unknown,
         _ => RedisFailureKind.Final,

@@ -7,8 +7,8 @@ using StackExchange.Redis.Configuration;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Follows a failover behind one address, such as the name of a managed service or a Kubernetes Service. Safe for
-/// concurrent use.
+/// Reconnects after a failover if the deployment has a single address, such as the name of a managed service or a
+/// Kubernetes Service. Safe for concurrent use.
 /// </summary>
 /// <remarks>
 /// The address leads to the new primary, but open connections can stay on the old one. This class therefore checks the

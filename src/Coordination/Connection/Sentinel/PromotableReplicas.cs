@@ -63,9 +63,9 @@ internal sealed class PromotableReplicas(TimeProvider clock)
 
     /// <summary>Returns how many replicas could be promoted.</summary>
     /// <remarks>
-    /// A replica counts if a Sentinel reports that it is in sync. It also counts if it was seen replicating from the
-    /// primary, unless a Sentinel has since found it disconnected. The count is 0 if no Sentinel has reported on this
-    /// primary.
+    /// A replica counts as promotable if a Sentinel reports that it is in sync. It also counts if it was seen
+    /// replicating from the primary, unless a Sentinel has since found it disconnected. The count is 0 if no Sentinel
+    /// has reported on this primary.
     /// </remarks>
     /// <param name="primary">The primary that receives the writes.</param>
     /// <param name="followers">

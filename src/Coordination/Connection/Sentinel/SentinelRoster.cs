@@ -3,9 +3,9 @@ using System.Net;
 namespace AspireRedis.Coordination.Connection;
 
 /// <summary>
-/// Tracks which Sentinels belong to a deployment. A Sentinel counts if it answers, or if the others list it, because it
-/// may be unreachable only from this process. After <c>SENTINEL RESET</c>, the others no longer list a removed
-/// Sentinel, and it soon stops counting.
+/// Tracks which Sentinels belong to a deployment. A Sentinel counts as a member if it answers, or if the others list
+/// it, because it may be unreachable only from this process. After <c>SENTINEL RESET</c>, the others no longer list a
+/// removed Sentinel, and it soon stops counting.
 /// </summary>
 /// <remarks>
 /// Sentinels are identified by ID. A Sentinel can have several addresses, and an address can later belong to another
@@ -14,8 +14,8 @@ namespace AspireRedis.Coordination.Connection;
 internal sealed class SentinelRoster
 {
     /// <summary>
-    /// The time after which a Sentinel that neither answers nor is listed stops counting. After a reset, Sentinels need
-    /// about two seconds to find each other again, and must still count during that time.
+    /// The time after which a Sentinel that neither answers nor is listed stops being a member. After a reset,
+    /// Sentinels need about two seconds to find each other again, and must still count during that time.
     /// </summary>
     public static readonly TimeSpan AbsenceTimeout = TimeSpan.FromSeconds(10);
 
