@@ -1,8 +1,8 @@
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. Its permits are leases, and Redis queues the waiting
-/// callers. This class only limits the number of callers that can wait in this process.
+/// Enforces a <see cref="ConcurrencyLimit"/> for one partition. It holds permits as leases in Redis, and Redis queues
+/// the waiting callers. This class only limits the number of callers that can wait in this process.
 /// </summary>
 internal sealed class ConcurrencyRateLimiter(
     LeaseQueue leases,

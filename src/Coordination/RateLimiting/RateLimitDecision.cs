@@ -24,7 +24,9 @@ internal readonly record struct RateLimitDecision
     /// <summary>Gets the number of permits that the script has taken for later callers.</summary>
     public int ExtraPermits { get; init; }
 
-    /// <summary>Gets the ticket that the script requires to return unused permits.</summary>
+    /// <summary>
+    /// Gets the value from the script's reply that the limiter must pass back to return unused permits.
+    /// </summary>
     public RedisValue Ticket { get; init; }
 
     /// <summary>

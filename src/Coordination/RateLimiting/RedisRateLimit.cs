@@ -61,8 +61,8 @@ public abstract record RedisRateLimit
     internal abstract TimeSpan? Span { get; }
 
     /// <summary>
-    /// Gets a value indicating whether a full Redis must grant permits, because their holders free memory. Only token
-    /// buckets and concurrency limits support this.
+    /// Gets a value indicating whether Redis must grant permits even if it is out of memory, because the permitted work
+    /// frees memory. Only token buckets and concurrency limits support this.
     /// </summary>
     internal bool EvenIfFull { get; init; }
 
@@ -122,13 +122,13 @@ public abstract record TimedRateLimit : RedisRateLimit
 
     /// <summary>
     /// Gets the maximum number of permits that a limiter takes from Redis in one call. The limiter keeps extra permits
-    /// for later callers, which then do not have to wait for Redis. Default 1: Redis decides each time, and the limit
-    /// is exact.
+    /// for later callers, which then do not have to wait for Redis. Default 1: each request goes to Redis, and the
+    /// limit is exact.
     /// </summary>
     /// <remarks>
     /// <para>
     /// A limiter takes at most a tenth of the remaining permits. Close to the limit, it therefore takes no extra
-    /// permits, and Redis decides each time. The limiter returns unused permits to Redis after a second.
+    /// permits, and each request goes to Redis. The limiter returns unused permits to Redis after a second.
     /// </para>
     /// <para>
     /// With a larger block size, the limit is approximate. Each process can exceed it by up to <c>BlockSize - 1</c>
@@ -149,7 +149,8 @@ public abstract record TimedRateLimit : RedisRateLimit
     /// <summary>Returns the script arguments.</summary>
     /// <param name="permits">The number of permits to take, or a negative number to return permits.</param>
     /// <param name="last">
-    /// <c>1</c> to reserve permits; the ticket to return permits; otherwise, an empty string.
+    /// <c>1</c> to reserve permits; <see cref="RateLimitDecision.Ticket"/> to return permits; otherwise, an empty
+    /// string.
     /// </param>
     /// <param name="ahead">The number of extra permits to take for later callers, if enough permits remain.</param>
     internal abstract RedisValue[] Arguments(int permits, RedisValue last, int ahead = 0);

@@ -22,7 +22,7 @@ internal sealed class TimedRateLimiter(
     ILogger logger)
     : RedisRateLimiter(limit, key, availabilityOf, locals, metrics, clock)
 {
-    // Task.Delay has a maximum duration, so the limiter divides long waits.
+    // Task.Delay has a maximum duration, so the limiter splits a long wait into several delays.
     private static readonly TimeSpan s_maxSleep = TimeSpan.FromHours(1);
 
     private static readonly TimeSpan s_blockLifetime = TimeSpan.FromSeconds(1);
@@ -68,7 +68,7 @@ internal sealed class TimedRateLimiter(
         var sentAt = Clock.GetTimestamp();
         RedisValue last = reserve && limit.CanReserve ? "1" : RedisValue.EmptyString;
 
-        // Only one caller at a time takes a block, so that the limiter never holds two blocks.
+        // Only one caller at a time takes a block of extra permits, so that the limiter never holds two blocks.
         RateLimitDecision decision;
         if (permits > 0 && permits < limit.BlockSize && Interlocked.Exchange(ref _isTakingBlock, 1) == 0)
         {
@@ -163,7 +163,7 @@ internal sealed class TimedRateLimiter(
                 var block = new PermitBlock(decision.ExtraPermits, decision);
                 _block = block;
 
-                // Outside the caller's trace, which would otherwise last until the permits are returned.
+                // Runs outside the caller's trace, which would otherwise last until the permits are returned.
                 _ = Background.Start(() => ReturnUnusedAsync(block));
             }
 
@@ -360,7 +360,9 @@ internal sealed class TimedRateLimiter(
 
     /// <summary>Permits that the limiter has taken from Redis for later callers. Safe for concurrent use.</summary>
     /// <param name="permits">The number of permits.</param>
-    /// <param name="decision">The decision that Redis returned with the permits. Later callers receive it too.</param>
+    /// <param name="decision">
+    /// The result of the Redis call that took the permits. Each caller that uses one of them gets this result.
+    /// </param>
     private sealed class PermitBlock(int permits, RateLimitDecision decision)
     {
         private int _left = permits;
@@ -370,8 +372,8 @@ internal sealed class TimedRateLimiter(
         public bool IsEmpty => Volatile.Read(ref _left) == 0;
 
         /// <summary>
-        /// Takes permits from the block. Returns false if too few permits are left, or if <paramref name="count"/> is
-        /// 0.
+        /// Takes some of these permits. Returns false if fewer than <paramref name="count"/> are left, or if the caller
+        /// requests none.
         /// </summary>
         public bool TryTake(int count)
         {

@@ -3,7 +3,8 @@ using System.Threading.RateLimiting;
 namespace AspireRedis.Coordination;
 
 /// <summary>
-/// The answer to <c>AttemptAcquire</c> from a limiter that decides only in <c>AcquireAsync</c>. Immutable.
+/// The failed lease that <c>AttemptAcquire</c> returns if a limiter grants permits only in <c>AcquireAsync</c>.
+/// Immutable.
 /// </summary>
 internal sealed class UndecidedLease : RateLimitLease
 {

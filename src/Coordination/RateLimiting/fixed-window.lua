@@ -5,7 +5,7 @@
 --   the window length in µs;
 --   the time when a process last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, ''.
--- To return permits, pass their negative number, and their ticket instead of ''.
+-- To return permits, pass their negative number, and the ticket from the reply that granted them instead of ''.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,
 -- µs until all permits are available, extra permits taken, ticket. A string is faster than an array.
 -- The outcome is 0 (rejected) or 1 (permitted). If there is only one request, the outer array is omitted.
@@ -19,9 +19,9 @@ local function take(key, permits, wanted, limit, window, last)
   if state then
     local began, gave, length, last_taken = struct.unpack('<dddd', state)
     if now - began < window then
-      -- After a failover, the clock can be behind the one that wrote this state. The window then restarts at the current time, and the
-      -- number of used permits stays the same. If
-      -- the window length has changed, the key needs a new expiration time.
+      -- After a failover, the server's clock can be behind that of the old primary. The window then restarts at the
+      -- current time, and the number of used permits stays the same. If the window length has changed, the key needs a
+      -- new expiration time.
       must_write = began > now or length ~= window
       start, used, taken = math.min(began, now), gave, last_taken
     end

@@ -2,7 +2,7 @@
 local ahead_lifetime = 1200000
 
 -- Returns the number of extra permits that a process can take: what it wants, but at most a tenth of the remaining permits. Close to the
--- limit, this is 0, so that the server decides on each request.
+-- limit, this is 0, so that each request goes to Redis.
 local function permits_ahead(wanted, remaining) return math.min(wanted, math.floor(remaining / 10)) end
 
 -- Returns the µs until all extra permits are used or returned. 'taken' is the time when a process last took some.

@@ -1,5 +1,6 @@
 -- A sliding window, divided into segments. A permit becomes available again when its whole segment has left the window.
--- This is never too early, and at most one segment too late. So no period of this length exceeds the limit.
+-- This is never too early, and at most one segment too late. So callers never exceed the limit in any period as long as
+-- the window.
 -- KEYS: one window per request. Each is a hash with these fields:
 --   at: the segment of the last write;
 --   used: the sum of all counts;
@@ -8,7 +9,7 @@
 --   size: the segment length in µs;
 --   taken: the time when a process last took extra permits for later callers.
 -- ARGV for each request: permits, extra permits, limit, window length in µs, number of segments, ''.
--- To return permits, pass their negative number, and their ticket instead of ''.
+-- To return permits, pass their negative number, and the ticket from the reply that granted them instead of ''.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,
 -- µs until all permits are available, extra permits taken, ticket. A string is faster than an array.
 -- The outcome is 0 (rejected) or 1 (permitted). If there is only one request, the outer array is omitted.
@@ -37,7 +38,8 @@ local function take(key, permits, wanted, limit, window, segments, last)
     count = at == current and used or 0
   end
   if at == current + 1 then
-    -- The clock is slightly behind the one that wrote this state, for example after a failover. Stay in the later segment.
+    -- This server's clock is slightly behind the time of the last write, for example after a failover. Stay in the
+    -- later segment.
     current = at
     count = tonumber(redis.call('HGET', key, current % slots) or 0)
   elseif at ~= current then

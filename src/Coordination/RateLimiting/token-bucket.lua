@@ -8,7 +8,7 @@
 --   the time when a process last took extra permits for later callers;
 --   the surplus: the debt of used permits above the limit, which were permitted while the limit was higher.
 -- ARGV for each request: permits, extra permits, limit, tokens per period, period in µs, and '1' if permits can be reserved.
--- To return permits, pass their negative number, and their ticket instead of '1'.
+-- To return permits, pass their negative number, and the ticket from the reply that granted them instead of '1'.
 -- For each request, returns these doubles packed into a binary string: outcome, remaining permits, µs until the request can succeed,
 -- µs until all permits are available, extra permits taken, ticket. A string is faster than an array.
 -- The outcome is 0 (rejected), 1 (permitted) or 2 (reserved). If there is only one request, the outer array is omitted.
@@ -24,14 +24,15 @@ local function take(key, permits, wanted, limit, tokens, period, last)
     at, debt, old_limit, old_period, taken, surplus = struct.unpack('<dddddd', state)
     if old_limit ~= limit or old_period ~= period then
       -- The limit has changed. Keep the number of used permits, and the reservations, which are the debt above the old capacity. Callers do
-      -- not wait for the surplus, because that could take hours. Processes that still have the higher limit count it.
+      -- not wait for the surplus, because that could take hours. Processes that still have the higher limit count the
+      -- surplus as used permits.
       local full = old_limit * old_period
       local used = (math.min(debt, full) + surplus) * period / old_period
       surplus = math.max(0, used - capacity)
       debt = used - surplus + math.max(0, debt - full) * period / old_period
       must_write = true
     end
-    -- After a failover, the clock can be behind the one that wrote this state. The debt then shrinks from now on.
+    -- After a failover, the server's clock can be behind that of the old primary. The debt then shrinks from now on.
     must_write = must_write or at > now
     local paid = math.max(0, now - at) * tokens
     surplus = math.max(0, surplus - math.max(0, paid - debt))

@@ -72,8 +72,8 @@ internal sealed class InstanceReporter(
             return reports;
         }
 
-        // The newest report stands for the current time. Otherwise, all instances would seem to end when Redis refuses
-        // writes.
+        // Ages are measured from the newest report, not from the current time. Otherwise, all instances would seem to
+        // have stopped while Redis refuses writes.
         var oldest = reports.Max(report => report.At) - s_maxReportAge;
         return reports.ConvertAll(report => report with { IsRunning = report.IsRunning && report.At > oldest });
     }

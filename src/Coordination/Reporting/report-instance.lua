@@ -1,10 +1,11 @@
 #!lua flags=allow-oom
 -- KEYS: the reports of all instances. ARGV: the instance's id (32 characters, then the name of its service), its report, and the ms after
--- which a silent instance has ended. Returns nothing.
+-- which an instance without a new report counts as stopped. Returns nothing.
 --@include server-ms
 local now = server_ms()
 if redis.call('HSET', KEYS[1], ARGV[1], string.format('%.0f ', now) .. ARGV[2]) == 0 then return end
--- Only a new instance makes the hash grow, so it removes its predecessors. A service that has stopped keeps its last reports.
+-- Only a new instance makes the hash grow, so only its first report deletes the service's outdated reports. A service
+-- that has stopped keeps its last reports.
 local reports = redis.call('HGETALL', KEYS[1])
 for i = 1, #reports, 2 do
   local age = now - (string.match(reports[i + 1], '^%d+') or 0)
